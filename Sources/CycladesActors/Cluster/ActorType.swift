@@ -1,5 +1,6 @@
 import CycladesState
 import Distributed
+import Synchronization
 
 /// A registered type of actor, and how to run its methods.
 final class ActorType: Sendable {
@@ -91,6 +92,8 @@ final class ActorType: Sendable {
       if let active = run.instance {
         instance = active as! ActorInstance<Actor>
       } else {
+        run.isLoading.store(run.storedState?.collections.isEmpty == false, ordering: .relaxed)
+        defer { run.isLoading.store(false, ordering: .relaxed) }
         instance = try await ActorInstance(run.storedState, shared, in: cluster)
         run.instance = instance
       }
@@ -132,6 +135,13 @@ final class ActorType: Sendable {
     if effects != nil, byteCount > run.rules.commitBytesMax {
       run.result = .failure(
         .tooLarge, "its changes have \(byteCount) bytes, more than `commandBytesMax`")
+      return nil
+    }
+    if let effects,
+      let reason = run.rules.refusals?.reason(
+        for: effects.messages, isOutsideCall: run.rules.runsCalls && run.turn.callers.isEmpty)
+    {
+      run.result = .failure(.overloaded, reason)
       return nil
     }
     run.effects = effects

@@ -18,8 +18,7 @@ final class Activation: @unchecked Sendable {
     var runsCalls = true
     /// Whether the job goes on after a method with changes.
     var runsAhead = false
-    /// Whether it ends at a call that sends, so that backpressure can still refuse that call.
-    var stopsAtMessages = false
+    var refusals: Refusals?
     var allowsDeltas = false
     /// For the result, the state and the effects of one method.
     var commitBytesMax = 0
@@ -123,9 +122,12 @@ struct Activations {
     return activation
   }
 
-  /// Evicts the idle ones that were not used for a whole generation.
-  mutating func evictIfDue(at now: Instant, after timeout: Duration, countMax: Int) {
-    guard now - agedAt >= timeout || recentCount > countMax / 2 else { return }
+  /// Evicts the idle ones that were not used for a whole generation, and returns their instances.
+  mutating func evictIfDue(at now: Instant, after timeout: Duration, countMax: Int)
+    -> [any AnyObject & Sendable]
+  {
+    guard now - agedAt >= timeout || recentCount > countMax / 2 else { return [] }
+    var evicted: [any AnyObject & Sendable] = []
     for index in buckets.indices {
       guard let activation = buckets[index].activation,
         !exchange(&activation.isRecent, with: false),
@@ -133,10 +135,17 @@ struct Activations {
       else { continue }
       buckets[index] = (0, nil)
       count -= 1
+      if let instance = activation.instance.take() { evicted.append(instance) }
     }
     recentCount = 0
     agedAt = now
     rebuild()
+    return evicted
+  }
+
+  /// No worker may have a job of these actors.
+  func takeInstances() -> [any AnyObject & Sendable] {
+    buckets.compactMap { $0.activation?.instance.take() }
   }
 
   private mutating func rebuild() {

@@ -1,5 +1,6 @@
 import CycladesState
 import CycladesTransport
+import Synchronization
 
 /// The current run of a worker, which is a task that runs one method after another.
 ///
@@ -14,6 +15,8 @@ final class MethodRun: @unchecked Sendable {
   /// `nil` if it is unchanged.
   var state: StateChange?
   var effects: TurnEffects?
+  /// Set while durable collections are decoded, which may take longer than `methodTimeout`.
+  let isLoading = Atomic(false)
 
   var turn = Turn()
   var work: Work!
@@ -66,7 +69,6 @@ final class MethodRun: @unchecked Sendable {
     guard let effects = work.effects else { return rules.runsAhead || work.state == nil }
     if effects.deletes { instance = nil }
     return rules.runsAhead && !effects.deletes
-      && (effects.messages.isEmpty || !rules.stopsAtMessages)
   }
 }
 

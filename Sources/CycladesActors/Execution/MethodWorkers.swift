@@ -1,6 +1,7 @@
 import CycladesState
 import CycladesTransport
 import DequeModule
+import Synchronization
 
 /// Runs the jobs of a reactor's actors, with one hop to a thread and one back for each batch.
 ///
@@ -119,7 +120,7 @@ final class MethodWorkers: Sendable {
     state.withLock { state in
       for run in state.busy where !run.isAbandoned {
         run.endsJob = true
-        guard let seenAt = run.seenAt else {
+        guard let seenAt = run.seenAt, !run.isLoading.load(ordering: .relaxed) else {
           run.seenAt = now
           run.probedAt = now
           continue
@@ -165,6 +166,13 @@ final class MethodWorkers: Sendable {
 
   /// Cancellation runs the app's handlers, which may need a lock of a thread that has trapped.
   private func cancel(_ task: Task<Void, Never>?) { if !isDying { task?.cancel() } }
+
+  /// Frees actors on another thread, because a large one would stall the reactor.
+  func discard(_ instances: inout [any AnyObject & Sendable]) {
+    if instances.isEmpty { return }
+    let handover = Lock(exchange(&instances, with: []))
+    Task.detached(executorPreference: executor) { handover.withLock { $0 = [] } }
+  }
 
   func stop() {
     let idle = state.withLock {

@@ -64,7 +64,7 @@ package enum ActorBug: CaseIterable, Sendable {
   case sendsBeforeCommit
   /// A call that is sent again is not recognized.
   case retryRunsTwice
-  /// A message fails if it sends to another actor's full mailbox.
+  /// A message fails if it sends to a full mailbox.
   case mailboxDeadlock
   /// A leader resigns when it commits a call whose caller has timed out.
   case timeoutRestartsShard

@@ -27,6 +27,8 @@ final class Backpressure {
   /// The shards that are being asked about their mailboxes.
   private var polled: Set<UInt32> = []
   private var pollsAt: Instant
+  /// By recipient, why calls are refused; `nil` if that may have changed.
+  private var refused: [ActorAddress: String]?
 
   /// While no reply waits; otherwise every tick polls.
   private static let pollInterval = Duration.milliseconds(100)
@@ -37,8 +39,6 @@ final class Backpressure {
     self.runtime = runtime
     pollsAt = runtime.reactor.now
   }
-
-  var isActive: Bool { !full.isEmpty }
 
   /// The actor whose full mailbox a message to `recipient` feeds.
   private func bottleneck(of recipient: ActorAddress) -> ActorAddress? {
@@ -54,11 +54,13 @@ final class Backpressure {
     return mailbox
   }
 
-  func headFailed(of actor: ActorAddress) { full[actor]?.isFailing = true }
+  func headFailed(of actor: ActorAddress) {
+    full[actor]?.isFailing = true
+    refused = nil
+  }
 
   /// Accounts for the messages of a method that has returned, and sets the `bottleneck` of its work.
-  /// Returns the reason if they are refused.
-  func admit(_ work: Work, mayRefuse: Bool, _ relay: MessageRelay) -> String? {
+  func account(for work: Work, _ relay: MessageRelay) {
     let sender = work.activation!.actor
     if let bottleneck = work.bottleneck, work.call == nil { count(from: sender, to: bottleneck) }
     for message in work.effects?.messages ?? [] {
@@ -66,21 +68,23 @@ final class Backpressure {
       guard let bottleneck = isBackedUp ? message.actor : bottleneck(of: message.actor) else {
         continue
       }
-      if work.call == nil {
-        if runtime.bug == .mailboxDeadlock, mayRefuse, bottleneck != sender { return "full" }
-        count(from: sender, to: bottleneck)
-      } else if work.callers.isEmpty, mayRefuse {
-        if isBackedUp {
-          return "too many messages wait for the shard of \(bottleneck); retry later"
-        }
-        if let refusal = refusal(by: bottleneck) { return refusal }
-      }
+      if work.call == nil { count(from: sender, to: bottleneck) }
       work.bottleneck = bottleneck
     }
-    return nil
   }
 
   // MARK: Calls
+
+  func refusals(andShards shards: Set<Int>) -> Refusals? {
+    if full.isEmpty, shards.isEmpty { return nil }
+    if refused == nil {
+      refused = [:]
+      for recipient in Array(full.keys) + upstream.keys {
+        refused?[recipient] = bottleneck(of: recipient).flatMap(refusal)
+      }
+    }
+    return Refusals(recipients: refused!, shards: shards, runtime.options)
+  }
 
   /// Why an outside call may add nothing to a full mailbox: waiting would not bound it.
   private func refusal(by bottleneck: ActorAddress) -> String? {
@@ -90,7 +94,7 @@ final class Backpressure {
       cause = "its first message fails"
     } else if mailbox.replies.count >= runtime.options.queuedCallsMax {
       cause = "`queuedCallsMax` calls are waiting for it"
-    } else if mailbox.isStalled {
+    } else if mailbox.isStalled || runtime.bug == .mailboxDeadlock {
       cause = "it has had no room for a sixth of `callTimeout`"
     } else {
       return nil
@@ -107,7 +111,9 @@ final class Backpressure {
         .callFed(caller, bottleneck: bottleneck), about: runtime.shard(of: caller), to: call.origin)
       return send()
     }
-    markFull(bottleneck).replies.append((call.receivedAt + runtime.options.callTimeout / 6, send))
+    let mailbox = markFull(bottleneck)
+    mailbox.replies.append((call.receivedAt + runtime.options.callTimeout / 6, send))
+    if mailbox.replies.count == runtime.options.queuedCallsMax { refused = nil }
   }
 
   // MARK: Messages
@@ -152,6 +158,7 @@ final class Backpressure {
         for reply in full.removeValue(forKey: actor)?.replies ?? [] { reply.send() }
       }
       if !freed.isEmpty { upstream = upstream.filter { full[$0.value] != nil } }
+      if !watched.isEmpty || !report.failing.isEmpty { refused = nil }
       done(true)
     }
   }
@@ -176,6 +183,7 @@ final class Backpressure {
 
   func tick() {
     if full.isEmpty { return }
+    refused = nil
     let now = runtime.reactor.now
     let pollsAll = now >= pollsAt
     if pollsAll { pollsAt = now + Self.pollInterval }

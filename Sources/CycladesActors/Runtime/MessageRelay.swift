@@ -23,7 +23,8 @@ final class MessageRelay {
   private var routes: [Int: Route] = [:]
   /// The shards for which there may be something to send.
   private var due: [Int] = []
-  private var backedUp = Set<Int>()
+  /// The shards for which too many messages wait.
+  private(set) var backedUp = Set<Int>()
   /// Stands in for the shard's outbox in format 1.
   private var eventOutbox: Outbox?
   private var isAcknowledgingEvents = false
@@ -60,11 +61,8 @@ final class MessageRelay {
     }
   }
 
-  /// Whether too many messages wait for some shard.
-  var isBackedUp: Bool { !backedUp.isEmpty }
-
   func isBackedUp(towards actor: ActorAddress) -> Bool {
-    isBackedUp && backedUp.contains(Int(runtime.shard(of: actor)))
+    !backedUp.isEmpty && backedUp.contains(Int(runtime.shard(of: actor)))
   }
 
   func stop() { isStopped = true }

@@ -98,7 +98,16 @@ final class Scheduler {
       activation.isBackingOff = activation.retries.dueAt != nil
     }
     backingOff.removeAll { !$0.isBackingOff }
-    activations.evictIfDue(at: now, after: runtime.options.idleTimeout, countMax: activationsMax)
+    var evicted = activations.evictIfDue(
+      at: now, after: runtime.options.idleTimeout, countMax: activationsMax)
+    runtime.workers?.discard(&evicted)
+  }
+
+  /// Cancels the methods that run, and evicts all actors.
+  func stop() {
+    runtime.cancelJobs(of: shard)
+    var instances = activations.takeInstances()
+    runtime.workers?.discard(&instances)
   }
 
   // MARK: Jobs
@@ -107,7 +116,7 @@ final class Scheduler {
   /// while it is being rebuilt.
   ///
   /// - Parameter expired: Takes a call whose caller has timed out.
-  func dispatch(isUpgraded: Bool, hasBackpressure: Bool, expired: (Work) -> Void) -> Bool {
+  func dispatch(isUpgraded: Bool, refusals: Refusals?, expired: (Work) -> Void) -> Bool {
     if ready.isEmpty { return true }
     let now = runtime.reactor.now
     var replica: ActorShard?
@@ -142,7 +151,7 @@ final class Scheduler {
         activation.storedState = activation.name.withBytes { replica!.states.state(of: $0) }
       }
       activation.rules = .init(
-        runsCalls: runsCalls, runsAhead: runsAhead, stopsAtMessages: runsCalls && hasBackpressure,
+        runsCalls: runsCalls, runsAhead: runsAhead, refusals: refusals,
         allowsDeltas: isUpgraded,
         commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count)
       activation.prefersMessage = runsCalls

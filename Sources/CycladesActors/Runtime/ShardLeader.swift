@@ -42,7 +42,7 @@ final class ShardLeader {
   /// Sends all callers elsewhere, and discards what methods still produce.
   func resign() {
     if exchange(&hasResigned, with: true) { return }
-    runtime.cancelJobs(of: shard)
+    scheduler.stop()
     relay.stop()
     gate.close()
     for work in exchange(&calls, with: IncomingCalls()).all {
@@ -78,9 +78,9 @@ final class ShardLeader {
       scheduler.readArrivals(machine)
       relay.step(machine)
     }
-    let hasBackpressure = runtime.backpressure.isActive || relay.isBackedUp
+    let refusals = runtime.backpressure.refusals(andShards: relay.backedUp)
     let isCurrent = scheduler.dispatch(
-      isUpgraded: gate.isUpgraded, hasBackpressure: hasBackpressure
+      isUpgraded: gate.isUpgraded, refusals: refusals
     ) {
       calls.remove($0.call!.id)
       runtime.slots.release($0)
@@ -162,7 +162,12 @@ final class ShardLeader {
 
   /// Adds a run that has ended to the next batch.
   func finished(_ work: Work, of activation: Activation) {
-    if work.effects != nil || work.bottleneck != nil { admitMessages(of: work, activation) }
+    if work.effects != nil || work.bottleneck != nil {
+      runtime.backpressure.account(for: work, relay)
+    }
+    if runtime.bug == .sendsBeforeCommit, work.effects != nil {
+      relay.deliverAtOnce(exchange(&work.effects!.messages, with: []))
+    }
     if work.hasFailed { runtime.counts.failures += 1 }
     work.changesActor = work.state != nil || work.effects != nil || work.call == nil
     if work.changesActor { activation.uncommittedCount += 1 }
@@ -181,20 +186,6 @@ final class ShardLeader {
       if work.hasFailed { recordFailure(of: work) } else { commit(work, activation) }
     }
     gate.hold(work)
-  }
-
-  private func admitMessages(of work: Work, _ activation: Activation) {
-    let isLastOfJob = !activation.rules.runsAhead || activation.rules.stopsAtMessages
-    if !work.hasFailed,
-      let refusal = runtime.backpressure.admit(work, mayRefuse: isLastOfJob, relay)
-    {
-      work.bottleneck = nil
-      work.fail(.failure(.overloaded, refusal))
-      activation.instance = nil
-    }
-    if runtime.bug == .sendsBeforeCommit, work.effects != nil {
-      relay.deliverAtOnce(exchange(&work.effects!.messages, with: []))
-    }
   }
 
   private func commit(_ work: Work, _ activation: Activation) {
