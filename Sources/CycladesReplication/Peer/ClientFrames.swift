@@ -36,7 +36,8 @@ package final class ClientGateway {
   /// The number of unanswered requests of each connection.
   private var connections: [ConnectionID: Int] = [:]
 
-  private static let pendingMax = 16_384
+  /// Clients of every release rely on it, so it may only grow.
+  static let pendingMax = 16_384
   private static let unsentBytesMax = 256 << 20
 
   init(_ reactor: Reactor, cluster: UInt64, groupCount: Int, handler: @escaping Handler) {

@@ -100,12 +100,21 @@ final class ClientDialer: Endpoint {
   private var lastFailure = "no name has resolved"
   private var calls: [UInt64: Call] = [:]
   private var nextID: UInt64 = 0
+  /// The last call that was sent on `connection`. Later ones queue.
+  private var lastSent: UInt64 = 0
+  /// The replies that `connection` owes, including those to calls that have ended.
+  private var inFlight = 0
+  /// Connections to nodes that fell silent. Such a node may only be slow, so its results still count.
+  private var draining: [(connection: ConnectionID, lastSent: UInt64)] = []
+  /// As the first node told it. Callers map keys to groups by it.
+  private var groupCount: Int?
 
   static let closed = ReplicationError(.notDone, "the client is closed (not done)")
   /// How the refusal of `PendingCalls` begins, in every release.
   private static let noLeader = "not executed: \(Refusal.noLeader.explanation)"
   /// A node that is silent for this long may be paused or cut off, so the next one is tried.
   private static let patience = Duration.seconds(3)
+  private static let drainingMax = 8
 
   init(
     _ cluster: String, _ addresses: [String], _ timeout: Duration, _ reactor: Reactor,
@@ -126,8 +135,10 @@ final class ClientDialer: Endpoint {
     if isClosed { return }
     let now = reactor.now
     if let waitingSince, now - waitingSince > min(Self.patience, timeout / 3) {
+      drainConnection()
       disconnect("it does not answer")
     }
+    closeDrained()
     if connection == nil { connect() }
     let reason = "no reply before the timeout" + (isReady ? "" : "; \(lastFailure)")
     for (id, call) in calls where call.deadline <= now { fail(id, reason) }
@@ -155,10 +166,28 @@ final class ClientDialer: Endpoint {
     if let old = connection.take() { reactor.close(old, flush: false) }
   }
 
+  private func drainConnection() {
+    // Unsent frames would hold buffers that the next connection needs.
+    guard isReady, let connection, draining.count < Self.drainingMax,
+      reactor.queuedBytes(connection) == 0
+    else { return }
+    draining.append((connection, lastSent))
+    self.connection = nil
+  }
+
+  private func closeDrained() {
+    if draining.isEmpty { return }
+    let oldest = calls.keys.min() ?? .max
+    let drained = draining.filter { $0.lastSent < oldest }
+    draining.removeAll { $0.lastSent < oldest }
+    for old in drained { reactor.close(old.connection, flush: false) }
+  }
+
   func close() {
     isClosed = true
     disconnect("closed")
     for id in calls.keys { fail(id, "the client was closed") }
+    closeDrained()
   }
 
   // MARK: Calls
@@ -171,15 +200,25 @@ final class ClientDialer: Endpoint {
     (header.slot, header.time) = (nextID, reactor.wallClockMilliseconds)
     calls[nextID] = Call(
       header: header, body: body, deadline: reactor.now + timeout, caller: caller)
-    send(nextID)
+    sendQueued()
   }
 
-  private func send(_ id: UInt64) {
-    guard isReady, let connection, let call = calls[id] else { return }
-    var header = call.header
-    reactor.send(connection, &header, call.body.rawSpan)
-    calls[id]?.attempts += 1
-    waitingSince = waitingSince ?? reactor.now
+  /// Sends calls in order, as many as the node accepts at a time.
+  private func sendQueued() {
+    while isReady, let connection, lastSent < nextID, inFlight < ClientGateway.pendingMax {
+      lastSent += 1
+      guard let call = calls[lastSent] else { continue }
+      var header = call.header
+      reactor.send(connection, &header, call.body.rawSpan)
+      calls[lastSent]?.attempts += 1
+      inFlight += 1
+      waitingSince = waitingSince ?? reactor.now
+    }
+  }
+
+  private func complete(_ id: UInt64, with frame: Bytes) {
+    let body = frame.span.extracting(droppingFirst: WireHeader.byteCount)
+    calls.removeValue(forKey: id)?.caller.complete(.success(SmallBytes(copying: body)))
   }
 
   private func fail(_ id: UInt64, _ reason: String) {
@@ -196,25 +235,25 @@ final class ClientDialer: Endpoint {
   }
 
   func received(_ connection: ConnectionID, frame: Bytes) {
-    guard connection == self.connection else { return }
-    guard let header = try? WireHeader(verifying: frame.span, cluster: cluster.hash) else {
-      return disconnect("it belongs to another cluster")
+    let header = try? WireHeader(verifying: frame.span, cluster: cluster.hash)
+    guard connection == self.connection else {
+      // A refusal says nothing about the attempts on later connections.
+      if let header, header.kind == .reply, header.flags == ClientFrames.Status.done.rawValue {
+        complete(header.slot, with: frame)
+      }
+      return
     }
+    guard let header else { return disconnect("it belongs to another cluster") }
     guard header.sender == 0 else {
       return disconnect("it is starting, or is not a Replicated or Sharded that accepts clients")
     }
     waitingSince = nil
-    if header.kind == .hello {
-      isReady = true
-      greeting.take()?.done(.success(Int(header.count)))
-      for id in calls.keys.sorted() { send(id) }
-      return
-    }
+    if header.kind == .hello { return greeted(groupCount: Int(header.count)) }
+    inFlight -= 1
     let body = frame.span.extracting(droppingFirst: WireHeader.byteCount)
     let message = String(decoding: header.flags == 0 ? [] : [UInt8](copying: body), as: UTF8.self)
     switch ClientFrames.Status(rawValue: header.flags) {
-    case .done:
-      calls.removeValue(forKey: header.slot)?.caller.complete(.success(SmallBytes(copying: body)))
+    case .done: complete(header.slot, with: frame)
     case .notDone:
       calls[header.slot]?.attempts -= 1
       // The node may be cut off from a majority that the others still have.
@@ -228,9 +267,25 @@ final class ClientDialer: Endpoint {
     case .unknown, nil: return disconnect(message)
     }
     if !calls.isEmpty { waitingSince = reactor.now }
+    sendQueued()
+  }
+
+  private func greeted(groupCount count: Int) {
+    if let groupCount, groupCount != count {
+      return disconnect(
+        "it has \(count) shards, but this client connected to a cluster with \(groupCount): "
+          + "connect a new client")
+    }
+    groupCount = count
+    isReady = true
+    inFlight = 0
+    lastSent = calls.keys.min().map { $0 - 1 } ?? nextID
+    greeting.take()?.done(.success(count))
+    sendQueued()
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
+    draining.removeAll { $0.connection == connection }
     guard connection == self.connection else { return }
     self.connection = nil
     disconnect("\(reason)")
