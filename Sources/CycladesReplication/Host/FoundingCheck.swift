@@ -90,6 +90,9 @@ package struct FoundingCheck: Sendable {
         + "\"\(host.cluster)\" with other settings (not done: no second cluster was founded); "
       return .failure(ReplicationError(.badConfiguration, message + explain(peer, other)))
     }
+    if same.isEmpty, let error = host.foundingConflict({ answers[$0]?.replica }) {
+      return .failure(error)
+    }
     // A founder that is merely late must not join, because groups may need its vote to begin.
     let hasLostFolder = same.values.contains { peer in
       if peer.isEstablished { return true }

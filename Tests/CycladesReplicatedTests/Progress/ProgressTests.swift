@@ -41,6 +41,29 @@ import Testing
     try expectOrder(2, at: client, world)
   }
 
+  @Test func aFounderThatIsLeftOutDoesNotStart() throws {
+    let world = try AppWorld(seed: 1, .init())
+    defer { world.end() }
+    try world.start(1, founders: [1, 2])
+    try world.awaitStart(of: [1])
+    try world.start(3, founders: [1, 3, 4])
+    try world.awaitStart(of: [3])
+    #expect(world.nodes[3] == nil && world.failures[3]?.code == .badConfiguration)
+  }
+
+  @Test func aWrongListStopsNoRunningCluster() throws {
+    let world = try AppWorld(seed: 1, .init())
+    defer { world.end() }
+    let all: [NodeID] = [1, 2, 3, 4, 5]
+    for node in all.prefix(3) { try world.start(node, founders: all) }
+    try expectOrder(1, at: world.connect(to: [1]), world)
+    try world.start(5, founders: [5])
+    try world.run(for: .seconds(1))
+    try world.start(4, founders: all)
+    try expectOrder(2, at: world.connect(to: [4]), world)
+    #expect(world.failures.isEmpty)
+  }
+
   @Test func aClientLeavesANodeThatIsCutOff() throws {
     let world = try AppWorld(seed: 1, .init(requestTimeout: .milliseconds(100)))
     defer { world.end() }
