@@ -200,7 +200,7 @@ struct CodingTests {
         try container.encode(self)
       }
     }
-    let deepest = (1..<50).reduce(Tree()) { tree, _ in Tree(children: [tree]) }
+    let deepest = (1..<64).reduce(Tree()) { tree, _ in Tree(children: [tree]) }
     let lists = Array(repeatElement([10, 1] as [UInt8], count: 100_000).joined())
     #expect(try roundTrips(deepest))
     let errors = [
@@ -209,7 +209,22 @@ struct CodingTests {
       thrown(StateCodingError.self) { try encoded(Endless()) },
       thrown(StateCodingError.self) { try decoded([0], as: Endless.self) },
     ]
-    #expect(errors.allSatisfy { $0?.reason.contains("100 levels") == true })
+    #expect(errors.allSatisfy { $0?.reason.contains("128 levels") == true })
+  }
+
+  @Test func aStateHoldsTheDeepestCommand() throws {
+    struct Tree: Codable { var children: [Tree] = [] }
+    struct Forest: ReplicatedState, Codable {
+      var trees: [String: [Tree]] = [:]
+      mutating func apply(_ tree: Tree, _ context: ApplyContext) { trees["all"] = [tree] }
+    }
+    let deepest = (1..<50).reduce(Tree()) { tree, _ in Tree(children: [tree]) }
+    let coder = CommandCoder<Forest>()
+    _ = try coder.encode(deepest)
+    try Forest(trees: ["all": [deepest]]).checkSnapshot()
+    #expect(
+      thrown(ReplicationError.self) { try coder.encode(Tree(children: [deepest])) }?.code
+        == .notDone)
   }
 
   @Test func damagedBytesNeverTrap() throws {

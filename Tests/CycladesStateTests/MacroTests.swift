@@ -145,7 +145,7 @@
     }
 
     @Test func aValueThatIsNestedTooDeeplyNamesItsField() {
-      let deep = (0..<60).reduce(Generated.Command.reset) { inner, _ in .repeat(inner, 1, in: []) }
+      let deep = (0..<70).reduce(Generated.Command.reset) { inner, _ in .repeat(inner, 1, in: []) }
       #expect(
         thrown(StateCodingError.self) { try encoded(deep) }?.field.hasPrefix("repeat._0.repeat")
           == true)

@@ -20,7 +20,9 @@
   }
 
   /// The deepest nesting of lists and records.
-  @inlinable static var depthMax: Int { 100 }
+  @inlinable static var depthMax: Int { 128 }
+  /// Lower, so that a state has room for whatever a command brings.
+  @inlinable static var commandDepthMax: Int { 100 }
   /// Bounds recursion through single-value containers, which do not nest in the bytes.
   static let callDepthMax = 3 * depthMax
   /// Keeps the offsets of an encoder's tree within 32 bits.
@@ -28,7 +30,8 @@
   /// A collection with more elements is coded one element at a time, and never becomes a tree.
   static let treeElementsMax = 32
 
-  static let tooDeep = "it is nested more than \(depthMax) levels deep"
+  static let tooDeep =
+    "it is nested more than \(depthMax) levels deep, or \(commandDepthMax) levels in a command"
   static let tooLarge = "it exceeds 1 GiB; keep its parts in a dictionary, a set or a long array"
 }
 
