@@ -47,7 +47,36 @@ distributed actor NumberList: DurableActor {
   }
 }
 
+distributed actor Essay: DurableActor {
+  typealias ActorSystem = ActorCluster
+  static let pipelinesCalls = true
+  var state = String(repeating: "x", count: 300_000)
+
+  distributed func extend() {
+    mark("extended")
+    state += "y"
+  }
+}
+
 @Suite struct ActorBatchTests {
+  @Test("an actor runs only a bounded number of bytes ahead of its commits")
+  func boundedLead() async throws {
+    try await withActors([Essay.self]) { memory, _ in
+      let essay = memory.cluster.actor(Essay.self, "a")
+      try await essay.extend()
+      await memory.holdCommits(true)
+      try await withThrowingTaskGroup { group in
+        for _ in 1..<40 { group.addTask { try await essay.extend() } }
+        try await waitUntil { count("extended") >= 5 }
+        try await Task.sleep(for: .milliseconds(200))
+        #expect(count("extended") <= 8)
+        await memory.holdCommits(false)
+        try await group.waitForAll()
+      }
+      #expect(count("extended") == 40)
+    }
+  }
+
   @Test(
     "queued calls share commits only if their type asks, and all output waits",
     arguments: [true, false])

@@ -37,6 +37,8 @@ final class Activation: @unchecked Sendable {
   var callCount = 0
   /// The runs whose changes have not committed yet.
   var uncommittedCount = 0
+  /// What its runs have added to the output gate.
+  var heldByteCount = 0
   /// Whether its leader is about to look for work, and whether a worker has it.
   var isReady = false
   var isRunning = false
@@ -55,6 +57,9 @@ final class Activation: @unchecked Sendable {
   var instance: (any AnyObject & Sendable)?
   var storedState: StoredState?
   var run: MethodRun?
+
+  /// An actor pauses at this `heldByteCount`, and a job ends when it has produced as much.
+  static let heldBytesMax = 1 << 20
 
   init(name: RawSpan, kinds: [String: ActorKind], shard: UInt32, epoch: UInt64) {
     actor = ActorAddress(name: name)

@@ -27,6 +27,7 @@ final class MethodRun: @unchecked Sendable {
   var isAbandoned = false
   /// Set by a tick, so that a slow job gives way to its actor's messages and to timeouts.
   var endsJob = false
+  var jobByteCount = 0
   /// When a tick first saw this run, and when it was last searched for a deadlock.
   var seenAt: Instant?
   var probedAt: Instant?
@@ -66,6 +67,7 @@ final class MethodRun: @unchecked Sendable {
       return rules.runsCalls && instance != nil
     }
     work.result = value
+    work.byteCount = value.count + (work.state?.bytes.count ?? 0) + (work.effects?.byteCount ?? 0)
     guard let effects = work.effects else { return rules.runsAhead || work.state == nil }
     if effects.deletes { instance = nil }
     return rules.runsAhead && !effects.deletes

@@ -246,9 +246,10 @@ final class MethodWorkers: Sendable {
     state.overdue.remove(run.number)
     if run.isAbandoned { return }
     let goesOn = run.end() && mayGoOn && !run.endsJob
+    run.jobByteCount += run.work.byteCount
     state.outcomes.finished.append(run.work.take()!)
     run.storedState = nil
-    if !goesOn || run.activation!.job.isEmpty {
+    if !goesOn || run.jobByteCount >= Activation.heldBytesMax || run.activation!.job.isEmpty {
       state.release(run.activation.take()!, instance: run.instance.take())
     }
   }
@@ -263,6 +264,7 @@ final class MethodWorkers: Sendable {
         run.instance = activation.instance.take()
         run.storedState = activation.storedState.take()
         run.endsJob = false
+        run.jobByteCount = 0
       }
       state.lastNumber += 1
       run.begin(activation.job.popFirst()!, of: activation, number: state.lastNumber)

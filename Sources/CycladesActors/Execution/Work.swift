@@ -35,6 +35,8 @@ final class Work: @unchecked Sendable {
   var hasFailed = false
   var state: StateChange?
   var effects: TurnEffects?
+  /// Of the result, the state and the effects.
+  var byteCount = 0
   var blame: Turn.Blame?
   /// Whether it counts in `Activation.uncommittedCount`.
   var changesActor = false
@@ -55,6 +57,7 @@ final class Work: @unchecked Sendable {
 
   func fail(_ failure: CallResult) {
     result = failure.encoded
+    byteCount = result.count
     hasFailed = true
     state = nil
     effects = nil

@@ -122,6 +122,7 @@ final class Scheduler {
     var replica: ActorShard?
     for activation in ready {
       activation.isReady = false
+      if activation.heldByteCount >= Activation.heldBytesMax { continue }
       let runsAhead = isUpgraded && activation.kind?.pipelinesCalls == true
       if activation.uncommittedCount > 0 {
         // The replica's state and mailbox are behind the actor.

@@ -185,6 +185,7 @@ final class ShardLeader {
       runtime.counts.messages += 1
       if work.hasFailed { recordFailure(of: work) } else { commit(work, activation) }
     }
+    activation.heldByteCount += work.byteCount
     gate.hold(work)
   }
 
@@ -194,8 +195,7 @@ final class ShardLeader {
         .failure(.tooLarge, "its result has \(work.result.count) bytes, above `commandBytesMax`"))
     }
     let state = work.state.take()
-    let byteCount = activation.name.count + work.result.count + (state?.bytes.count ?? 0)
-    gate.append(byteCount: byteCount + (work.effects?.byteCount ?? 0)) {
+    gate.append(byteCount: activation.name.count + work.byteCount) {
       Commit.append(
         name: activation.name, call: work.call?.id, result: work.result,
         consumed: work.message?.number ?? 0, state: state, effects: work.effects, to: &$0)
@@ -208,10 +208,9 @@ final class ShardLeader {
     guard isDone || runtime.bug == .survivesPredecessor else { return resign() }
     for work in batch.works {
       let activation = work.activation!
-      if work.changesActor {
-        activation.uncommittedCount -= 1
-        scheduler.wake(activation)
-      }
+      if work.changesActor { activation.uncommittedCount -= 1 }
+      activation.heldByteCount -= work.byteCount
+      scheduler.wake(activation)
       if let effects = work.effects { relay.committed(effects.messages) }
       guard let call = work.call else {
         if work.hasFailed { messageFailed(work, activation) }
