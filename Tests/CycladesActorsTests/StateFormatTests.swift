@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 
 @testable import CycladesActors
@@ -49,6 +50,12 @@ import Testing
       }
       #expect(isSame)
     }
+  }
+
+  @Test func aUUIDIsItsString() throws {
+    let string = "01234567-89AB-CDEF-FEDC-BA9876543210"
+    let expected = try StateCodec.codable().encode([string])
+    #expect(try StateCodec.codable().encode([UUID(uuidString: string)]) == expected)
   }
 
   @Test mutating func format2() throws {

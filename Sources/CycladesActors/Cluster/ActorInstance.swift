@@ -8,6 +8,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   /// What all instances of the type share.
   final class Shared: Sendable {
     let codec = Actor.stateCodec
+    fileprivate let isValue = ValueSemantics.hold(for: Actor.State.self)
     /// The encoded initial value, or `.some(nil)` if it differs between instances.
     fileprivate let initial = Mutex<SmallBytes??>(nil)
     /// `.some(nil)` if the state is a computed property.
@@ -19,11 +20,10 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   private let shared: Shared
   private var tracker = StateTracker()
   private let memory: StateMemory?
-  /// Whether `saved` reaches no object; `nil` until a read or a throw needs to know.
-  private var isIndependent: Bool?
-  /// The state as of the last commit, and the bits that it had in the actor.
-  private var bits = SmallBytes.empty
+  /// The state as of the last commit; `nil` if a method could change a copy too.
   private var saved: Actor.State?
+  /// The bits that `saved` had in the actor.
+  private var bits = SmallBytes.empty
 
   /// Enough to notice an initial `Bool.random()`.
   private static var initialSamples: Int { 20 }
@@ -77,8 +77,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   // MARK: The saved copy
 
   private func save(_ state: Actor.State, of actor: isolated Actor) {
+    guard shared.isValue else { return }
     saved = .some(state)
-    isIndependent = shared.codec.isLossless ? true : nil
     withBits(of: state, in: actor) { bits.assign($0) }
   }
 
@@ -87,17 +87,6 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   ) -> Result {
     guard let memory else { return StateMemory.withBits(of: state, body) }
     return memory.withBits(in: actor, body)
-  }
-
-  /// Whether a method cannot have changed the saved copy.
-  private func savedIsIntact() -> Bool {
-    if let isIndependent { return isIndependent }
-    let committed = tracker.committed
-    let holds =
-      !committed.hasVolatileEntries
-      && ValueSemantics.hold(for: saved!, outside: committed.collections)
-    isIndependent = holds
-    return holds
   }
 
   // MARK: After a method
@@ -126,22 +115,20 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     let state = actor.state
     if try request.deletedState?.equals(state, shared.codec) == true { return nil }
     let isUntouched =
-      withBits(of: state, in: actor) { now in bits.withBytes { $0.hasSameBytes(as: now) } }
-      && savedIsIntact()
+      shared.isValue
+      && withBits(of: state, in: actor) { now in bits.withBytes { $0.hasSameBytes(as: now) } }
+
     if isUntouched, !tracker.storesUnchangedState(request) { return nil }
     let change = try tracker.advance(
       to: state, shared.codec, isUntouched: isUntouched, request, limits)
-    let reachedObject = isIndependent == false
     save(state, of: actor)
-    // Spares each read of such a state the search for its object.
-    if reachedObject, change == nil { isIndependent = false }
     return change
   }
 
   /// Returns to the state after the last `change` that did not throw, with the actor's other
   /// properties reset. False if the instance must be discarded instead.
   func rollBack(in cluster: ActorCluster) async -> Bool {
-    guard savedIsIntact() else { return false }
+    guard shared.isValue else { return false }
     if cluster.options.plantedBug == .throwKeepsEntries, !tracker.committed.collections.isEmpty {
       return true
     }
@@ -150,7 +137,6 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       actor.state = self.saved!
       self.save(actor.state, of: actor)
     }
-    isIndependent = true
     return true
   }
 }

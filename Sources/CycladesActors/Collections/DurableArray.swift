@@ -122,11 +122,10 @@ extension DurableArray: Codable {
   public func encode(to encoder: any Encoder) throws { try encodeReferable(to: encoder) }
 }
 
-extension DurableArray: DurableCollection, ValueContainer {
+extension DurableArray: DurableCollection {
   package static var shape: CollectionReference.Shape { .list }
   package var identity: UInt? { entries.tree.identity }
   package var plain: [Element] { Array(self) }
-  static var partTypes: [Any.Type] { [Element.self] }
 
   init(restoring entries: Entries) throws {
     self.entries = entries

@@ -127,11 +127,10 @@ extension DurableDictionary: Codable {
   public func encode(to encoder: any Encoder) throws { try encodeReferable(to: encoder) }
 }
 
-extension DurableDictionary: DurableCollection, ValueContainer {
+extension DurableDictionary: DurableCollection {
   package static var shape: CollectionReference.Shape { [Key: Value].shape }
   package var identity: UInt? { entries.tree.identity }
   package var plain: [Key: Value] { Dictionary(self) }
-  static var partTypes: [Any.Type] { [Key.self, Value.self] }
 
   init(restoring stored: Entries) throws {
     entries = stored

@@ -8,12 +8,9 @@ struct CommittedValue {
   var collections: [CommittedCollection] = []
   /// Whether the replicas hold other bytes, such as those of an earlier release.
   var isStale = false
-  /// Whether it reaches an object, through which it can change without a write to its collection.
-  var isVolatile = false
 
   var collectionByteCount: Int { collections.reduce(0) { $0 + $1.byteCount } }
   var hasStaleEntries: Bool { collections.contains { !$0.stale.isEmpty } }
-  var hasVolatileEntries: Bool { collections.contains { !$0.volatile.isEmpty } }
 
   /// See `Lineage.path`.
   func collection(at path: ArraySlice<Int>) -> CommittedCollection? {
@@ -26,19 +23,21 @@ struct CommittedValue {
 /// The version of a durable collection that the replicas hold.
 struct CommittedCollection {
   var entries = Entries()
+  /// Whether its entries may hold objects, and so change without a write to the collection.
+  var isVolatile = false
   /// Of the encoded entries, with the collections in them.
   private(set) var byteCount = 0
   /// The `CommittedValue` of each entry that has collections, or is stale or volatile.
   private var values = SlotTree()
-  /// Those of `values` that are stale or volatile, or contain such an entry.
-  private(set) var stale = SlotTree(), volatile = SlotTree()
+  /// Those of `values` that are stale, or contain such an entry.
+  private(set) var stale = SlotTree()
 
   func value(at slot: Int) -> CommittedValue? { values[slot]?.value(as: CommittedValue.self) }
 
   /// Accounts for an entry. The bytes of `value` are set here if it is kept.
   mutating func add(_ leaf: SlotTree.Leaf, at slot: Int, _ bytes: RawSpan, _ value: CommittedValue)
   {
-    guard value.isStale || value.isVolatile || !value.collections.isEmpty else {
+    guard value.isStale || isVolatile || !value.collections.isEmpty else {
       leaf.note(byteCount: bytes.byteCount)
       return byteCount += leaf.byteCount
     }
@@ -48,7 +47,6 @@ struct CommittedCollection {
     byteCount += box.byteCount
     values[slot] = box
     if value.isStale || value.hasStaleEntries { stale[slot] = box }
-    if value.isVolatile || value.hasVolatileEntries { volatile[slot] = box }
   }
 
   /// Undoes `add` for the leaf that `entries` has in this slot, if any.
@@ -57,6 +55,5 @@ struct CommittedCollection {
     byteCount -= box.byteCount
     values[slot] = nil
     stale[slot] = nil
-    volatile[slot] = nil
   }
 }

@@ -8,7 +8,8 @@ enum DeletedState: Sendable {
 
   init<State: Codable & Sendable>(_ state: State, _ codec: StateCodec<State>) throws {
     self =
-      ValueSemantics.hold(for: state) ? .copy([state]) : .encoded(try Self.bytes(of: state, codec))
+      ValueSemantics.hold(for: State.self)
+      ? .copy([state]) : .encoded(try Self.bytes(of: state, codec))
   }
 
   func equals<State: Codable & Sendable>(_ state: State, _ codec: StateCodec<State>) throws -> Bool

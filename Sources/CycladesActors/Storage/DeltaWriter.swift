@@ -112,6 +112,7 @@ struct DeltaWriter {
     codec.dropped = dropped
     let tree = collection.entries.tree
     var result = base
+    result.isVolatile = !ValueSemantics.hold(for: Collection.Entry.self)
     var steps = StepWriter()
 
     func set(_ slot: Int, _ leaf: SlotTree.Leaf) throws {
@@ -137,8 +138,6 @@ struct DeltaWriter {
             entry, encoded: bytes, referringTo: inner, previous: bytes.extracting(first: 0))
           try Collection.checkKey(of: entry)
         }
-        value.isVolatile =
-          !codec.isLossless && !ValueSemantics.hold(for: entry, outside: value.collections)
         result.subtract(slot)
         result.add(leaf, at: slot, bytes, value)
       }
@@ -154,10 +153,10 @@ struct DeltaWriter {
       result.subtract(slot)
       changeCount += 1
     }
-    try base.volatile.forEachLeaf { slot, _ in try revisit(slot) }
-    var next = base.stale.firstSlot()
+    if base.isVolatile { try tree.forEachLeaf { slot, _ in try revisit(slot) } }
+    var next = base.isVolatile ? nil : base.stale.firstSlot()
     while let slot = next, output.byteCount < migrationBytesMax {
-      if base.volatile[slot] == nil { try revisit(slot) }
+      try revisit(slot)
       next = base.stale.firstSlot(from: slot + 1)
     }
     steps.end(&output)

@@ -95,6 +95,7 @@ final class StateLoader: ReferenceResolver {
     var codec = StateCodec<Collection.Entry>.codable()
     codec.dropped = dropped
     var result = CommittedCollection()
+    result.isVolatile = !ValueSemantics.hold(for: Collection.Entry.self)
     try stored.collections[ordinal].forEachLeaf { slot, leaf in
       let source = leaf.value(as: StoredState.self)
       let entry: Collection.Entry
@@ -104,7 +105,6 @@ final class StateLoader: ReferenceResolver {
       } else {
         let loader = StateLoader(source, dropping: dropped, path: path + [ordinal, slot])
         (entry, value) = try loader.load(codec)
-        value.isVolatile = !ValueSemantics.hold(for: entry, outside: value.collections)
         if loader.dependsOnChance { dependsOnChance = true }
       }
       let box = SlotTree.Box(entry)

@@ -1,149 +1,54 @@
 import CycladesState
-import Synchronization
 
-/// Finds out by reflection whether a copy of a value is independent of the original.
+/// Finds out whether copies of a type's values are independent: whether it consists of only structs,
+/// enums and tuples, and not of a class, a closure or an existential.
 ///
-/// Reflection shows values and not types, and is slow. So a type is remembered as soon as one value
-/// proves that none of them reaches an object. An enum with payloads is looked at each time.
-struct ValueSemantics {
-  private enum Verdict: Comparable { case reachesObject, thisValue, everyValue }
-
-  private final class Facts: Sendable {
-    enum Kind {
-      /// A class, or a type that hides its fields.
-      case opaque
-      /// A library's generic type that holds only values of these types.
-      case container([Facts])
-      case reflected
-    }
-
-    let kind: Kind
-    let proven: Atomic<Bool>
-
-    var isProven: Bool {
-      if proven.load(ordering: .relaxed) { return true }
-      guard case .container(let parts) = kind else { return false }
-      return parts.allSatisfy(\.isProven)
-    }
-
-    init<Value>(_: Value.Type) {
-      let name = String(reflecting: Value.self)
-      let isOfLibrary = libraries.contains(name.prefix { $0 != "." })
-      var isLeaf = false
-      if Value.self is AnyClass {
-        kind = .opaque
-      } else if let type = Value.self as? any ValueContainer.Type {
-        kind = .container(type.partTypes.map(facts))
-      } else if isOfLibrary, let type = Value.self as? any Collection.Type,
-        Value.self is any Encodable.Type
-      {
-        kind = .container([facts(of: type.elementType)])
-      } else {
-        isLeaf = isOfLibrary && Value.self is any Encodable.Type && !name.contains("<")
-        kind = Value.self is any CustomReflectable.Type && !isOfLibrary ? .opaque : .reflected
-      }
-      proven = Atomic(isLeaf || Value.self == Character.self || _isPOD(Value.self))
-    }
+/// It reads the reflection metadata of the Swift ABI. `Mirror` shows values and not types, so it would
+/// have to visit every enum in a state, which takes longer than encoding it. Whatever is not
+/// understood counts as a class, which only costs time.
+@safe struct ValueSemantics {
+  private final class Verdict: Sendable {
+    let holds: Bool
+    init(_ holds: Bool) { self.holds = holds }
   }
 
-  /// The modules whose `Codable` structs are values, though they keep their contents in objects.
-  private static let libraries: Set<Substring> = [
+  /// The modules whose structs are values, though they keep their contents in objects.
+  private static let libraries: Set = [
     "Swift", "Foundation", "FoundationEssentials", "DequeModule", "OrderedCollections",
-    "HashTreeCollections", "BitCollections",
+    "HashTreeCollections", "BitCollections", "CycladesActors",
   ]
-  private static let cache = TypeCache()
+  private static let verdicts = TypeCache()
 
-  /// The identities of the durable collections that are not looked into.
-  private let skipped: Set<UInt?>
+  /// The addresses of descriptors, which end the recursion of a recursive type.
+  private var visited: Set<UInt> = []
 
-  /// - Parameter collections: Those whose entries are judged one by one.
-  static func hold<Value>(for value: Value, outside collections: [CommittedCollection] = []) -> Bool
-  {
-    facts(of: Value.self).isProven
-      || Self(skipped: Set(collections.map(\.entries.tree.identity))).judge(value, depth: 0)
-        != .reachesObject
+  static func hold(for type: Any.Type) -> Bool {
+    verdicts.object(for: type) {
+      var search = ValueSemantics()
+      return Verdict(
+        unsafe search.isValue(metadata: unsafeBitCast(type, to: UnsafeRawPointer.self)))
+    }.holds
   }
 
-  private static func facts(of type: Any.Type) -> Facts {
-    func make<Value>(_ type: Value.Type) -> Facts { Facts(type) }
-    return cache.object(for: type) { _openExistential(type, do: make) }
+  /// Metadata begins with a kind, a descriptor and the generic arguments.
+  private mutating func isValue(metadata: UnsafeRawPointer) -> Bool {
+    let structEnumOrOptional = 0x200...0x202
+    guard unsafe structEnumOrOptional.contains(metadata.load(as: Int.self)) else { return false }
+    let words = unsafe metadata.assumingMemoryBound(to: UnsafeRawPointer.self)
+    let type = unsafe TypeDescriptor(start: words[1])
+    guard isValue(type), let count = type.argumentCount else { return false }
+    return (0..<count).allSatisfy { unsafe isValue(metadata: words[2 + $0]) }
   }
 
-  private func judge(any value: Any, depth: Int) -> Verdict {
-    func opened<Value>(_ value: Value) -> Verdict { judge(value, depth: depth + 1) }
-    return _openExistential(value, do: opened)
-  }
-
-  private func judge<Value>(_ value: Value, depth: Int) -> Verdict {
-    let facts = Self.facts(of: Value.self)
-    if facts.isProven { return .everyValue }
-    guard depth < 200 else { return .reachesObject }
-    switch facts.kind {
-    case .opaque: return .reachesObject
-    case .container:
-      if Value.self is any DurableCollection.Type,
-        skipped.contains((value as! any DurableCollection).identity)
-      {
-        return .thisValue
-      }
-      for child in Mirror(reflecting: value).children {
-        if judge(any: child.value, depth: depth) == .reachesObject { return .reachesObject }
-        if facts.isProven { return .everyValue }
-      }
-      return .thisValue
-    case .reflected:
-      let verdict = judgeFields(of: value, depth: depth)
-      if verdict == .everyValue { facts.proven.store(true, ordering: .relaxed) }
-      return verdict
+  /// Its generic parameters pass, because their arguments are judged where they are given.
+  private mutating func isValue(_ type: TypeDescriptor) -> Bool {
+    guard type.isStructOrEnum else { return false }
+    guard unsafe visited.insert(UInt(bitPattern: type.start)).inserted else { return true }
+    if Self.libraries.contains(type.module) {
+      return !["Any", "Unsafe", "Opaque"].contains { type.name.hasPrefix($0) }
     }
+    return type.fieldTypes?.allSatisfy { field in
+      field.nominalTypes()?.allSatisfy { isValue($0) } == true
+    } == true
   }
-
-  private func judgeFields<Value>(of value: Value, depth: Int) -> Verdict {
-    let mirror = Mirror(reflecting: value)
-    let style = mirror.displayStyle
-    // Without fields, it is a closure or lacks reflection metadata.
-    guard style != .class, style == .enum || !mirror.children.isEmpty else { return .reachesObject }
-    let hasFixedFields = (style == .struct || style == .tuple) && mirror.subjectType == Value.self
-    var verdict = hasFixedFields ? Verdict.everyValue : .thisValue
-    for child in mirror.children where verdict != .reachesObject {
-      verdict = min(verdict, judge(any: child.value, depth: depth))
-      if verdict == .everyValue, Self.mayBeExistential(type(of: child.value), in: value) {
-        verdict = .thisValue
-      }
-    }
-    return verdict
-  }
-
-  /// A mirror shows only the dynamic type of a field. An existential stores that type's address,
-  /// except for `any Error`.
-  private static func mayBeExistential(_ type: Any.Type, in owner: some Any) -> Bool {
-    let address = UInt(bitPattern: ObjectIdentifier(type))
-    let isStored = unsafe withUnsafeBytes(of: owner) { bytes in
-      (0..<bytes.count / 8).contains {
-        unsafe bytes.loadUnaligned(fromByteOffset: 8 * $0, as: UInt.self) == address
-      }
-    }
-    return isStored || type is any Error.Type
-  }
-}
-
-/// A generic type that is a value if its parts are. Its mirror shows them all.
-protocol ValueContainer {
-  static var partTypes: [Any.Type] { get }
-}
-
-extension Optional: ValueContainer {
-  static var partTypes: [Any.Type] { [Wrapped.self] }
-}
-
-extension Array: ValueContainer {
-  static var partTypes: [Any.Type] { [Element.self] }
-}
-
-extension Dictionary: ValueContainer {
-  static var partTypes: [Any.Type] { [Key.self, Value.self] }
-}
-
-extension Collection {
-  fileprivate static var elementType: Any.Type { Element.self }
 }

@@ -184,13 +184,19 @@ struct TreeEncoder: PooledCoder, ~Copyable {
       scratch.append(bytes.rawSpan)
       return try set(node, .bytes, from: scratch.count - bytes.count)
     }
+    if FoundationUUID.isType(Value.self) {
+      let start = scratch.count
+      FoundationUUID.append(value, to: scratch)
+      return try set(node, .scalar, from: start)
+    }
     guard calls.count < Format.callDepthMax else { throw error(at: node, Format.tooDeep) }
     guard max(scratch.count, nodes.count) <= Format.byteCountMax else {
       throw error(at: node, Format.tooLarge)
     }
     if let type = collectionTypes[Value.self], nodes[node].kind == .empty {
-      if referenceScope.value == .large, let large = value as? any SeparableCollection,
-        large.isSeparable
+      if case .large(let countMin) = referenceScope.value,
+        let large = value as? any SeparableCollection,
+        large.count >= countMin, large.isSeparable
       {
         return set(node, to: DeferredReference(collection: large))
       }

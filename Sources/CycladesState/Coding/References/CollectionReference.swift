@@ -58,12 +58,12 @@ extension CollectionReference {
 }
 
 /// The collections that an encoder writes as references.
-@usableFromInline package enum ReferenceScope: Sendable {
+@usableFromInline package enum ReferenceScope: Equatable, Sendable {
   case none
   /// Those that ask for it, with `encodeReferable(to:)`.
   case durable
-  /// Also each `SeparableCollection`. Such bytes are never stored.
-  case large
+  /// Also each `SeparableCollection` of this size. Such bytes are never stored.
+  case large(countMin: UInt8)
 }
 
 /// Supplies the collections that a decoder finds references to.

@@ -44,7 +44,9 @@ private final class IncrementalCheck: ReferenceResolver {
   func needsElements(of reference: CollectionReference) { lacksElements = true }
 
   func passes<Value: Codable>(_ value: Value, _ bytes: RawSpan, previous: RawSpan) -> Bool {
-    guard let outline = encode(value, .large), readsBack(Value.self, from: outline.rawSpan, .large)
+    // In a large value, a collection of few elements stays in the outline, to reach those in them.
+    let scope = ReferenceScope.large(countMin: bytes.byteCount < 32 << 10 ? 2 : 8)
+    guard let outline = encode(value, scope), readsBack(Value.self, from: outline.rawSpan, scope)
     else { return false }
     return newElementsReadBack(outline: outline.rawSpan, bytes, previous)
   }

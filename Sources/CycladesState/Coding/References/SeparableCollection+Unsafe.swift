@@ -1,35 +1,33 @@
 /// A standard collection, which reads back if each of its elements does.
 protocol SeparableCollection: ReferableCollection, Codable {
-  /// False if it has few elements, or if two keys might decode as the same.
+  var count: Int { get }
+  /// False if two keys might decode as the same.
   var isSeparable: Bool { get }
 }
 
-private var separableCountMin: Int { 8 }
-
-private func keysStayDistinct(_ type: Any.Type) -> Bool {
-  type is any LosslessCodable.Type
-    || ["FoundationEssentials.UUID", "Foundation.UUID"].contains(String(reflecting: type))
+private func keysStayDistinct(_ type: (some Any).Type) -> Bool {
+  type is any LosslessCodable.Type || FoundationUUID.isType(type)
 }
 
 extension Array: ReferableCollection, SeparableCollection where Element: Codable {
   package static var shape: CollectionReference.Shape { .list }
   package var identity: UInt? { unsafe unsafeBitCast(self, to: UInt.self) }
   package var plain: Self { self }
-  var isSeparable: Bool { count >= separableCountMin }
+  var isSeparable: Bool { true }
 }
 
 extension Set: ReferableCollection, SeparableCollection where Element: Codable {
   package static var shape: CollectionReference.Shape { .list }
   package var identity: UInt? { unsafe unsafeBitCast(self, to: UInt.self) }
   package var plain: Self { self }
-  var isSeparable: Bool { count >= separableCountMin && keysStayDistinct(Element.self) }
+  var isSeparable: Bool { keysStayDistinct(Element.self) }
 }
 
 extension Dictionary: ReferableCollection, SeparableCollection where Key: Codable, Value: Codable {
   package static var shape: CollectionReference.Shape { hasNamedKeys ? .record : .pairs }
   package var identity: UInt? { unsafe unsafeBitCast(self, to: UInt.self) }
   package var plain: Self { self }
-  var isSeparable: Bool { count >= separableCountMin && keysStayDistinct(Key.self) }
+  var isSeparable: Bool { keysStayDistinct(Key.self) }
 }
 
 extension RawSpan {
