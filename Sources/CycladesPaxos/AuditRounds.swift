@@ -47,6 +47,7 @@ struct AuditRounds {
   mutating func begin(after slot: Slot, digest: UInt64) {
     if rounds.count == Self.roundsMax { rounds.removeFirst() }
     rounds.append(Round(slot: slot, digest: digest))
+    rounds[rounds.count - 1].replies.reserveCapacity(3)
   }
 
   /// Records a member's digest; false if it is not new, or its round is over.

@@ -131,6 +131,14 @@ public struct MembershipSchedule: Hashable, Sendable {
   /// The newest membership that is decided.
   public var newest: Membership { next ?? current }
 
+  /// Whether the current or the next membership has a node, as a member that meets a condition.
+  @inlinable package func has(_ node: NodeID, where condition: (Member) -> Bool = { _ in true })
+    -> Bool
+  {
+    current.members.contains { $0.id == node && condition($0) }
+      || next?.members.contains { $0.id == node && condition($0) } == true
+  }
+
   /// Records a membership that was decided in a slot. Returns false if it is stale or invalid.
   ///
   /// The rule is deterministic, so of two concurrent changes every replica takes the first.

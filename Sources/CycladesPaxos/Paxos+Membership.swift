@@ -133,8 +133,8 @@ extension Paxos {
   var isElectable: Bool {
     guard let own, !audit.isOutvoted, !hasForgotten else { return false }
     let node = peers[own].member.id
-    return (schedule.current.members + (schedule.next?.members ?? []))
-      .contains { $0.kind == .voter && $0.matches(node, configuration.incarnation) }
+    let incarnation = configuration.incarnation
+    return schedule.has(node) { $0.kind == .voter && $0.matches(node, incarnation) }
   }
 
   /// The number of members, other than `leader`, that are preferred to this node.

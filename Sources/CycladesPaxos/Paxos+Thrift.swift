@@ -21,15 +21,19 @@ extension Paxos {
   /// this node in ID order. A node thus relies on the same follower in all groups that it leads,
   /// and their entries share that follower's writes.
   mutating func sparePeers() {
-    guard let own, isQuorum({ keepsPace($0) }) else {
+    guard let own, hasPacedQuorum(countingSpared: true) else {
       for index in peers.indices { peers[index].isSpared = false }
       return
     }
     for index in peers.indices { peers[index].isSpared = index != own }
     for step in 1..<max(peers.count, 2) {
-      if isQuorum({ !$0.isSpared && keepsPace($0) }) { return }
+      if hasPacedQuorum(countingSpared: false) { return }
       peers[(own + step) % peers.count].isSpared = false
     }
+  }
+
+  private func hasPacedQuorum(countingSpared: Bool) -> Bool {
+    isQuorum { (countingSpared || !$0.isSpared) && keepsPace($0) }
   }
 
   /// Whether the peer is alive and has all decided entries.

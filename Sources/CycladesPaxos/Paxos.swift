@@ -116,6 +116,9 @@ public struct Paxos {
   /// When the disk last made progress or was idle.
   var diskProgressAt: UInt64 = 0
   private var hasStarted = false
+  /// An existential makes the type address-only. Otherwise the compiler copies all of it, over 1 KB,
+  /// for many calls of non-mutating methods.
+  private let addressOnly: Any = ()
 
   /// Makes a replica from the contents of its log. It does nothing until `start` is called.
   ///
@@ -251,6 +254,8 @@ public struct Paxos {
   public var compactable: Slot { min(commit, durable) }
   /// The last slot in which the replica has accepted an entry.
   public var last: Slot { window.last }
+  /// The last slot whose payload has left the window.
+  package var released: Slot { window.floor }
   /// The accepted entries that are not known to be decided.
   public var undecided: [Entry] {
     (commit + 1..<last + 1).filter { window.holds($0) }.map { window.entry($0) }

@@ -26,9 +26,9 @@ public struct Checksum: Hashable, Sendable, CustomStringConvertible {
 /// treats a payload as immutable, and keeps it on the core's thread.
 open class Payload {
   /// The size of the value in bytes, which counts against `Configuration.windowBytes`.
-  public final let byteCount: Int
+  @safe @exclusivity(unchecked) public private(set) final var byteCount: Int
   /// Identifies the value to an observer. The protocol does not use it.
-  public final let checksum: Checksum
+  @safe @exclusivity(unchecked) public private(set) final var checksum: Checksum
   /// Whether the value is a no-op, which only fills a slot.
   public final let isNoop: Bool
   /// The new membership, if the value is a membership change.
@@ -43,6 +43,12 @@ open class Payload {
     self.checksum = checksum
     self.isNoop = isNoop
     self.membership = membership
+  }
+
+  /// Lets the object stand for another value. Nothing else may refer to it, so no access overlaps.
+  package final func reuse(byteCount: Int, checksum: Checksum) {
+    self.byteCount = byteCount
+    self.checksum = checksum
   }
 }
 

@@ -9,11 +9,13 @@ import Testing
 @Suite("Time that a command takes")
 struct LatencyTests {
   /// Three hosts whose every hop, and every write to the disk, takes just so long.
-  private func steadyTrio(hop: Duration, write: Duration) throws -> Trio {
+  private func steadyTrio(
+    hop: Duration, write: Duration, groups: Int = 1, limits: HostLimits = HostLimits()
+  ) throws -> Trio {
     var options = World.Options(seed: 1, hosts: 3)
     options.latency = (least: hop, spread: .zero)
     options.disk = (least: write, spread: .zero)
-    return try Trio(options)
+    return try Trio(options, groups: Array(repeating: [1, 2, 3], count: groups), limits: limits)
   }
 
   @Test(
@@ -31,6 +33,33 @@ struct LatencyTests {
     for time in [trio.times[0], middle] {
       #expect(time < .microseconds(kind.microseconds + 10), "\(time)")
     }
+    try trio.stop()
+  }
+
+  @Test(
+    "small commands share entries only if many groups are busy, and never wait for a slow network",
+    arguments: [(2, 100, false), (8, 100, true), (8, 10_000, true)])
+  func sharedEntries(groups: Int, hop: Int, isShared: Bool) throws {
+    var limits = HostLimits()
+    limits.requestsInFlightMax = 100
+    let trio = try steadyTrio(
+      hop: .microseconds(hop), write: .microseconds(100), groups: groups, limits: limits)
+    // On a slow network, other hosts win some of the first elections.
+    var leadsAll: Bool { trio.hosts[0].groups.allSatisfy { $0.role == .leader && $0.isQuiet } }
+    for _ in 0..<30 where !leadsAll { try trio.run(for: .seconds(1)) }
+    try #require(leadsAll)
+    let before = trio.hosts[0].status(of: 0).last
+    for _ in 0..<100 {
+      for group in 0..<groups { trio.submit(group: UInt32(group)) }
+      try trio.run(for: .microseconds(110))
+    }
+    try trio.run(for: .milliseconds(50))
+    #expect(trio.times.count == 100 * groups)
+    let entries = trio.hosts[0].status(of: 0).last - before
+    #expect(isShared ? entries < 60 : entries > 90, "\(entries)")
+    // The wait and its timer take four writes each, and a commit three.
+    let longest = try #require(trio.times.max())
+    #expect(longest <= .microseconds(2 * hop + 1100))
     try trio.stop()
   }
 

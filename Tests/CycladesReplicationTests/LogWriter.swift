@@ -58,12 +58,12 @@ final class LogWriter: LogOwner {
     log.flush()
   }
 
-  func entryFrame(_ group: Int, _ slot: Slot, _ size: Int) -> Bytes {
+  func entryFrame(_ group: Int, _ slot: Slot, _ size: Int) -> ByteSlice {
     var buffer = try! Buffer(minimumCapacity: WireHeader.byteCount + size, in: reactor.pool)
     buffer.appendZeros(WireHeader.byteCount)
     for position in 0..<size { buffer.append(littleEndian: UInt8(truncatingIfNeeded: position)) }
     let payload = EntryPayload(
-      unsealed: buffer.freeze(), count: 1, time: slot, cluster: LogWriter.cluster)
+      .init(unsealed: ByteSlice(buffer.freeze()), count: 1, time: slot, cluster: LogWriter.cluster))
     let entry = Entry(
       slot: slot, ballot: Ballot(round: 1, node: 1), commit: slot - 1, payload: payload)
     return try! payload.frame(
@@ -141,7 +141,10 @@ final class LogFixture {
       place.start = UInt32(content.count)
       place.length = UInt32(LogEncoding.align(used, 512))
       place.generation = UInt64(number + 1)
-      for slice in try LogEncoding.encode(&records, place, pool: writer.reactor.pool) {
+      var slices: [Bytes] = []
+      try LogEncoding.encode(
+        &records, place, isContiguous: false, pool: writer.reactor.pool, into: &slices)
+      for slice in slices {
         content += [UInt8](copying: slice.span)
       }
     }

@@ -26,7 +26,7 @@ struct RequestTests {
   func copies() throws {
     let pool = BufferPool(budgetBytes: 8 << 20)
     for (capacity, copied) in [(80_000, 64_000), (0, 64_000 + 4096)] {
-      var builder = try RequestBuilder(prefix: 92, capacity: capacity, pool: pool)
+      var builder = try RequestBuilder(prefix: 92, capacity: capacity, arena: FrameArena(pool))
       for size in [4000, 60_000] {
         unsafe _ = try builder.append(size) { target in
           unsafe target.initializeMemory(as: UInt8.self, repeating: 7, count: size)
@@ -34,7 +34,7 @@ struct RequestTests {
       }
       #expect(builder.copiedBytes == copied)
       #expect(builder.count == 2)
-      let frame = builder.finish()
+      let frame = builder.frame
       #expect(SizedItems.count(frame.span.extracting(92..<frame.byteCount)) == 2)
     }
   }

@@ -11,7 +11,8 @@ import Testing
 final class Trio: ReplicaHostDelegate {
   let world: World
   private let folder = TemporaryFolder()
-  private let configurations: [HostConfiguration]
+  /// A change takes effect when its host restarts.
+  var configurations: [HostConfiguration]
   private let machine: (Reactor) -> any StateMachine
   private let logger: Logger
   private(set) var reactors: [Reactor] = []
@@ -27,7 +28,8 @@ final class Trio: ReplicaHostDelegate {
   /// Further reactors that run with the hosts'.
   var extraReactors: [Reactor] = []
   /// What hosts were told past every log.
-  private(set) var notices = 0
+  private(set) var noticeSizes: [Int] = []
+  var notices: Int { noticeSizes.count }
 
   /// - Parameters:
   ///   - groups: the members of each group; by default there is one, of all three.
@@ -154,7 +156,7 @@ final class Trio: ReplicaHostDelegate {
     }
   }
 
-  func noticed(_ notice: RawSpan, from peer: NodeID) { notices += 1 }
+  func noticed(_ notice: RawSpan, from peer: NodeID) { noticeSizes.append(notice.byteCount) }
 
   func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     if outcome == .unknown { unknownCount += 1 }

@@ -23,6 +23,9 @@ static void raw(const uint8_t *data, size_t size) {
   cyc_log_prefix prefix;
   cyc_wire_verify(data, size, CLUSTER);
   cyc_wire_verify_header(data, size, CLUSTER);
+  struct cyc_wire_header record = {.cluster = CLUSTER};
+  size_t body = cyc_bundle_decode(data, size, &record);
+  CHECK(body == 0 || body + (record.size - CYC_WIRE_HEADER_SIZE) <= size);
   cyc_log_length(data, size, &place);
   CHECK(cyc_log_find(data, size, 0, &place, &prefix) <= size);
   size_t length = size / 512 / 2 * 512;

@@ -31,6 +31,8 @@
 #include <stdint.h>
 
 #include "cyc_block.h"
+#include "cyc_bundle.h"
+#include "cyc_file_system.h"
 #include "cyc_log_record.h"
 #include "cyc_log_write.h"
 
@@ -76,7 +78,9 @@ enum cyc_wire_kind {
   /* an idle group quiesces; PULSE is the node heartbeat that all groups share */
   CYC_WIRE_QUIESCE = 27,
   CYC_WIRE_PULSE = 28,
-  /* 29...31 are open for further uses by a host */
+  /* the short messages of one event loop iteration (cyc_bundle.h); never stored */
+  CYC_WIRE_BUNDLE = 29,
+  /* 30 and 31 are open for further uses by a host */
   CYC_WIRE_HOST_LAST = 31
 };
 

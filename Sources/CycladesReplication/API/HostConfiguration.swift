@@ -136,6 +136,8 @@ public struct HostConfiguration: Sendable {
   /// Says in the application's terms how a peer's founding differs from this node's.
   package var explainMismatch: (@Sendable (NodeID, Founding) -> String?)?
   package var plantedBug: HostBug?
+  /// Tests turn it off for a node that speaks like release 0.3.0.
+  package var usesBundles = true
   /// Whether this is the host of a `Replica`, whose errors name the fields of its configuration.
   var isOfReplica = false
 

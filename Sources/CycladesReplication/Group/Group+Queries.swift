@@ -10,7 +10,7 @@ struct Queries {
   struct Query {
     var origin: NodeID
     var id: UInt64
-    var body: Bytes
+    var body: ByteSlice
     /// Whether the origin resends the queries that a partial reply leaves out.
     var acceptsPartialReply = true
   }
@@ -21,6 +21,7 @@ struct Queries {
   var incomingHere: [Query] = []
   /// Batches that are being confirmed.
   private var confirming: [(id: UInt64, queries: [Query])] = []
+  var spares = SpareArrays<Query>()
   private var nextID: UInt64 = 1
   /// Confirmed batches that wait for log time to pass a deadline, earliest first. Each has its own
   /// deadline: a shared one would move with every read and never be reached.
@@ -35,13 +36,13 @@ struct Queries {
 
   /// Moves `incoming` into a new batch to be confirmed, and returns its ID.
   mutating func confirmIncoming() -> UInt64 {
-    defer { incoming = [] }
+    defer { incoming = spares.take() }
     return confirm(incoming)
   }
 
   /// Like `confirmIncoming`, for follower reads.
   mutating func confirmIncomingHere() -> UInt64 {
-    defer { incomingHere = [] }
+    defer { incomingHere = spares.take() }
     return confirm(incomingHere)
   }
 
@@ -59,7 +60,7 @@ struct Queries {
 
 extension Group {
   /// Queues a query to be confirmed and answered; false if this node does not lead.
-  func read(_ body: Bytes, id: UInt64, origin: NodeID) -> Bool {
+  func read(_ body: ByteSlice, id: UInt64, origin: NodeID) -> Bool {
     guard leads else { return false }
     queries.incoming.append(Queries.Query(origin: origin, id: id, body: body))
     return true
@@ -68,8 +69,10 @@ extension Group {
   /// As the leader, answers a peer's query at once if the ballot that came with it completes a
   /// quorum, and otherwise queues it.
   func read(_ query: Queries.Query, confirming ballot: Ballot, incarnation: UInt64) {
-    if core.mayRead(confirmedBy: query.origin, incarnation: incarnation, in: ballot) {
-      complete(confirmed: [query])
+    if mayRead(confirmedBy: query.origin, incarnation: incarnation, in: ballot) {
+      var confirmed = queries.spares.take()
+      confirmed.append(query)
+      complete(confirmed: &confirmed)
     } else {
       queries.incoming.append(query)
     }
@@ -77,10 +80,10 @@ extension Group {
 
   /// Queues a local query that this replica answers even as a follower; false if its state may have
   /// diverged.
-  func readHere(_ body: Bytes, id: UInt64) -> Bool {
-    if leads { return read(body, id: id, origin: host.node) }
-    guard !core.isStateSuspect else { return false }
-    queries.incomingHere.append(Queries.Query(origin: host.node, id: id, body: body))
+  func readHere(_ body: ByteSlice, id: UInt64) -> Bool {
+    if leads { return read(body, id: id, origin: node) }
+    guard !isStateSuspect else { return false }
+    queries.incomingHere.append(Queries.Query(origin: node, id: id, body: body))
     return true
   }
 
@@ -92,7 +95,7 @@ extension Group {
       let hasLease = core.configuration.lease != nil
       step(
         .read(
-          id: queries.confirmIncoming(), now: hasLease ? host.reactor.clock.nanoseconds : nil))
+          id: queries.confirmIncoming(), now: hasLease ? reactor.clock.nanoseconds : nil))
     }
     if !queries.incomingHere.isEmpty { step(.readHere(id: queries.confirmIncomingHere())) }
   }
@@ -110,18 +113,18 @@ extension Group {
 
   /// Completes a confirmed batch.
   func complete(read id: UInt64) {
-    guard let confirmed = queries.remove(id) else {
+    guard var confirmed = queries.remove(id) else {
       precondition(id > queries.barriers.passed, "a read was confirmed that nobody asked for")
       queries.barriers.passed = id
       return
     }
-    complete(confirmed: confirmed)
+    complete(confirmed: &confirmed)
   }
 
-  private func complete(confirmed: [Queries.Query]) {
-    var confirmed = confirmed
+  private func complete(confirmed: inout [Queries.Query]) {
+    defer { queries.spares.recycle(&confirmed) }
     // The state may have become suspect since the core confirmed them.
-    guard leads || !core.isStateSuspect else { return redirect(confirmed) }
+    guard leads || !isStateSuspect else { return redirect(confirmed) }
     let (time, deadline) = (time, machine.nextDeadline)
     guard leads, let deadline, deadline <= time, logTime < time else {
       return complete(confirmed, at: latest(time, deadline))

@@ -4,10 +4,10 @@ import CycladesTransport
 // Turns the core's messages into frames for peers.
 
 extension Group {
-  func frame(of entry: Entry) -> Bytes {
+  func frame(of entry: Entry) -> ByteSlice {
     let payload = entry.payload as! EntryPayload
     do {
-      return try payload.frame(of: entry, cluster: host.cluster, group: id, pool: host.pool)
+      return try payload.frame(of: entry, cluster: cluster, group: id, pool: reactor.pool)
     } catch {
       fatalError("out of memory for a log entry that is already accepted: \(error)")
     }
@@ -25,25 +25,24 @@ extension Group {
     }
     switch message {
     case .accept(let entry):
-      let frame = frame(of: entry)
-      if core.isSpared(peer) { host.sendSoon(frame, to: peer) } else { host.send(frame, to: peer) }
+      host.send(entry: frame(of: entry), to: peer, isUrgent: !core.isSpared(peer))
     case .promise(_, _, _, let entries, _), .learn(let entries):
       let frames = entries.map { frame(of: $0) }
       let size = frames.reduce(0) { $0 + $1.byteCount }
       // The peer asks again, and by then there may be memory.
       guard
         var buffer = try? Buffer(
-          minimumCapacity: WireHeader.byteCount + size, sparingReserveOf: host.pool)
+          minimumCapacity: WireHeader.byteCount + size, sparingReserveOf: reactor.pool)
       else { return }
       buffer.appendZeros(WireHeader.byteCount)
       for frame in frames { buffer.append(frame.span) }
       let all = buffer.freeze()
       var header = WireHeader(
-        message, cluster: host.cluster, group: id, sender: host.node, bodyByteCount: size)
+        message, cluster: cluster, group: id, sender: node, bodyByteCount: size)
       all.seal(&header)
       host.send(all, to: peer)
     default:
-      var header = WireHeader(message, cluster: host.cluster, group: id, sender: host.node)
+      var header = WireHeader(message, cluster: cluster, group: id, sender: node)
       // This node cannot lead, so a node that has dropped the group must not rejoin for it.
       if case .canvass = message, isVotingSuspended { header.flags = Frames.forNonMember }
       host.send(&header, RawSpan(), to: peer)
@@ -59,7 +58,7 @@ extension Group {
   }
 
   /// Whether this node has not known a leader for a long time.
-  private var isLongLeaderless: Bool { host.reactor.now.nanoseconds - ledAt > Self.silenceMax / 2 }
+  private var isLongLeaderless: Bool { reactor.now.nanoseconds - ledAt > Self.silenceMax / 2 }
 
   /// Sends the pre-vote to non-members too, because all members that this node knows may have left.
   /// A reply from any current member shows that there are entries to fetch.

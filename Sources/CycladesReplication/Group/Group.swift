@@ -8,6 +8,16 @@ import Logging
 /// The core's effects run here in order, except in `writeBeforeApplying`. The core is never
 /// re-entered: submitted work is queued and proposed at the end of the event loop iteration.
 final class Group {
+  private struct Request {
+    var body: ByteSlice
+    var frame: ByteSlice?
+  }
+
+  private struct Applied {
+    var slot: Slot
+    var payload: EntryPayload
+  }
+
   let id: UInt32
   let index: Int
   /// The replica is being dropped; the core gets no more events.
@@ -16,8 +26,8 @@ final class Group {
   var staysAwake = false
   private let guardedCore: Guarded<Paxos>
   private(set) var core: Paxos {
-    _read { yield guardedCore.value }
-    _modify { yield &guardedCore.value }
+    @inline(__always) _read { yield guardedCore.value }
+    @inline(__always) _modify { yield &guardedCore.value }
   }
   private(set) var machine: any StateMachine
   /// The machine, if it can prefetch.
@@ -33,6 +43,11 @@ final class Group {
   /// The machine, if there are times when its replicas cannot be compared.
   private var audited: (any IntermittentlyAuditedMachine)?
   unowned let host: any GroupHost
+  /// The host's, kept here because each use of an unowned reference costs atomic operations.
+  let node: NodeID
+  let cluster: UInt64
+  let reactor: Reactor
+  private let payloads: PayloadPool
   private let provider: EntryProvider
   /// Both are set if the machine holds an app's typed state.
   private let history: AppHistory?
@@ -45,21 +60,21 @@ final class Group {
   private(set) var appliedSlot: Slot = 0
   /// Log time of the last applied entry, in milliseconds since 1970.
   private(set) var logTime: UInt64 = 0 {
-    didSet { logClock.note(logTime, at: host.reactor.now) }
+    didSet { logClock.note(logTime, at: reactor.now) }
   }
   private var logClock = LogClock()
   /// The current log time.
-  var time: UInt64 { logClock.time(host.time, at: host.reactor.now) }
+  var time: UInt64 { logClock.time(host.time, at: reactor.now) }
   /// How far log time is ahead of the cluster's clock, in seconds.
   var secondsAhead: Int {
     // Read once, because the clock advances.
     let known = host.time
-    return Int((logClock.time(known, at: host.reactor.now) - known) / 1000)
+    return Int((logClock.time(known, at: reactor.now) - known) / 1000)
   }
   private let guardedEffects = Guarded([Effect]())
   private var effects: [Effect] {
-    _read { yield guardedEffects.value }
-    _modify { yield &guardedEffects.value }
+    @inline(__always) _read { yield guardedEffects.value }
+    @inline(__always) _modify { yield &guardedEffects.value }
   }
   private var isRunningEffects = false
   private var held: [(token: UInt64, message: Message, to: NodeID)] = []
@@ -75,7 +90,10 @@ final class Group {
   private(set) var ledAt: UInt64 = 0
 
   /// Requests to propose at the end of the loop iteration.
-  private var incoming: Deque<(body: Bytes, frame: Bytes?)> = []
+  private var incoming: Deque<Request> = []
+  /// The payloads of applied entries, which are recycled when the core releases their slots.
+  private var applied: Deque<Applied> = []
+  private var proposedAt: UInt64 = 0
   var queries = Queries()
   private var expiry = ExpiryPacer()
 
@@ -86,6 +104,8 @@ final class Group {
   /// Below this size, in bytes, applying an entry costs less than the system call of an early
   /// write.
   private static let overtakenBytesMin = 1024
+  /// Requests of this size together are worth an entry.
+  private static let smallEntryBytes = 4096
   /// The most messages that wait for a log write.
   private static let heldMax = 4096
   /// A non-member that hears of no leader for this long, in nanoseconds, drops its replica.
@@ -100,6 +120,10 @@ final class Group {
     id = configuration.id
     self.index = index
     self.host = host
+    node = host.node
+    self.cluster = host.cluster
+    self.reactor = host.reactor
+    payloads = host.payloads
     provider = EntryProvider(group: id, index: index, host: host)
     history = recovered.history
     machine = recovered.machine
@@ -146,8 +170,22 @@ final class Group {
     app = history == nil ? nil : machine as? any AppMachine
   }
 
-  /// Whether this node leads the group.
-  var leads: Bool { core.role == .leader }
+  /// Whether this node leads the group. Inlined, it made some callers copy the core.
+  @inline(never) var leads: Bool { core.role == .leader }
+
+  /// For the per-request paths. A read through `core` may first copy all of it.
+  @inline(__always) private func withCore<Value>(_ body: (inout Paxos) -> Value) -> Value {
+    body(&guardedCore.value)
+  }
+
+  var leader: NodeID? { withCore { $0.leader } }
+  var isStateSuspect: Bool { withCore { $0.isStateSuspect } }
+  var isOutvoted: Bool { withCore { $0.isOutvoted } }
+  var confirmedBallot: Ballot { withCore { $0.confirmedBallot } }
+
+  func mayRead(confirmedBy node: NodeID, incarnation: UInt64, in ballot: Ballot) -> Bool {
+    withCore { $0.mayRead(confirmedBy: node, incarnation: incarnation, in: ballot) }
+  }
 
   /// Whether the machine has halted, so that its state and replies must not be used.
   var isHalted: Bool { halting?.failure != nil }
@@ -172,7 +210,7 @@ final class Group {
     if event.needsTick { wake() }
     let wasQuiet = core.isQuiet
     // A quiet group has no ticks.
-    if wasQuiet, core.leader != nil { ledAt = host.reactor.now.nanoseconds }
+    if wasQuiet, core.leader != nil { ledAt = reactor.now.nanoseconds }
     core.step(event, into: &effects)
     if wasQuiet && !core.isQuiet { host.woke(index) }
     writeBeforeApplying()
@@ -182,7 +220,7 @@ final class Group {
   /// Brings a quiet core's clock up to date before it gets an event.
   func wake() {
     guard core.isQuiet else { return }
-    heardAt = host.reactor.now.nanoseconds
+    heardAt = reactor.now.nanoseconds
     step(.tick(now: heardAt))
   }
 
@@ -198,7 +236,7 @@ final class Group {
 
   /// Excludes a stall of a peer or of this node from the core's timeouts.
   func discountStall(of node: NodeID, lasting duration: UInt64) {
-    core.discountStall(of: node, lasting: duration, at: host.reactor.now.nanoseconds)
+    core.discountStall(of: node, lasting: duration, at: reactor.now.nanoseconds)
   }
 
   /// Adds empty entries while expired keys wait to be removed, however busy the group is; false if
@@ -237,6 +275,7 @@ final class Group {
     precondition(token >= durable, "durability is reported in order")
     durable = token
     step(.persisted(token: token))
+    if held.isEmpty { return }
     var kept = 0
     for position in held.indices {
       if held[position].token <= durable {
@@ -333,9 +372,9 @@ final class Group {
     case .heartbeat(_, let decided, _, _), .quiesce(_, let decided): commit = decided
     default: return false
     }
-    let members = core.schedule.members(peer)
-    return commit <= core.commit && !members.isEmpty
-      && members.allSatisfy { $0.incarnation != 0 && $0.incarnation != incarnation }
+    return commit <= core.commit
+      && !core.schedule.has(peer) { $0.incarnation == 0 || $0.incarnation == incarnation }
+      && core.schedule.has(peer)
   }
 
   /// Handles a peer's Paxos message.
@@ -348,7 +387,7 @@ final class Group {
       case .learn where host.isReceivingSnapshot(index): return
       // It may have forgotten that it is a member, and must not leave while it catches up.
       case .canvass(let commit, _) where commit >= core.forgotten:
-        heardAt = host.reactor.now.nanoseconds
+        heardAt = reactor.now.nanoseconds
       case .audit(let ballot, let slot, _, _) where ballot > promisedAtStart:
         // The leader was elected without this node's vote, so it has applied everything that this
         // node's forgotten votes may have decided.
@@ -372,28 +411,45 @@ final class Group {
   /// Whether this node is not in the newest membership and knows no leader, so will not learn of
   /// one.
   var isExcluded: Bool {
-    core.leader == nil && !core.schedule.newest.members.contains(where: isSelf)
+    leader == nil && !core.schedule.newest.members.contains(where: isSelf)
   }
 
-  func isSelf(_ member: Member) -> Bool { member.id == host.node }
+  func isSelf(_ member: Member) -> Bool { member.id == node }
 
   /// Queues a request to be proposed; false if this node does not lead.
   ///
   /// `frame`, if given, is the body preceded by 128 free bytes that nothing else uses.
-  func lead(_ body: Bytes, frame: Bytes?) -> Bool {
+  func lead(_ body: ByteSlice, frame: ByteSlice?) -> Bool {
     guard leads else { return false }
-    incoming.append((body, frame))
+    incoming.append(Request(body: body, frame: frame))
     return true
   }
 
   /// Proposes the queued requests, unless they are held for a larger batch, and starts to confirm
   /// the queries.
-  func iterationEnding(isBatching: Bool) {
+  ///
+  /// - Parameter commitWait: See `CommitWait`.
+  func iterationEnding(isBatching: Bool, commitWait: UInt64, now: UInt64) {
     if !isBatching, !incoming.isEmpty || !queries.overdue.isEmpty {
-      wake()
-      propose()
+      if now < proposedAt + commitWait, queries.overdue.isEmpty, awaitsCommit {
+        host.scheduleIteration(within: commitWait)
+      } else {
+        proposedAt = now
+        wake()
+        propose()
+      }
     }
     confirmQueries()
+  }
+
+  /// Whether an entry is in flight, and the queued requests are too small to be worth another.
+  private var awaitsCommit: Bool {
+    guard withCore({ $0.last > $0.commit }) else { return false }
+    var byteCount = 0
+    return incoming.indices.allSatisfy { index in
+      byteCount += incoming[index].body.byteCount
+      return byteCount < Self.smallEntryBytes
+    }
   }
 
   private func propose() {
@@ -415,7 +471,7 @@ final class Group {
   private func proposeEmpty(extra: UInt64 = 0) {
     let payload = EntryPayload.empty(
       time: max(time, queries.overdue.last?.until ?? 0), extra: extra,
-      cluster: host.cluster, pool: host.pool)
+      cluster: cluster, pool: reactor.pool)
     _ = core.propose(payload, into: &effects)
     runEffects()
   }
@@ -425,8 +481,8 @@ final class Group {
     let (time, extra) = (time, bounded?.stateBytesMax ?? 0)
     if let frame = incoming[0].frame, incoming.count == 1 || isLarge(incoming[0].body) {
       incoming.removeFirst()
-      return EntryPayload(
-        unsealed: frame, count: 1, time: time, extra: extra, cluster: host.cluster)
+      return payloads.make(
+        .init(unsealed: frame, count: 1, time: time, extra: extra, cluster: cluster))
     }
     var count = 0
     var size = WireHeader.byteCount
@@ -438,18 +494,19 @@ final class Group {
       size += incoming[count].body.byteCount
       count += 1
     }
-    guard var buffer = try? Buffer(minimumCapacity: size, sparingReserveOf: host.pool) else {
-      return nil
+    guard let frame = try? host.arena.allocate(size).slice(0..<size) else { return nil }
+    var offset = WireHeader.byteCount
+    for _ in 0..<count {
+      let body = incoming.removeFirst().body
+      frame.write(body.span, at: offset)
+      offset += body.byteCount
     }
-    buffer.appendZeros(WireHeader.byteCount)
-    for request in incoming[..<count] { buffer.append(request.body.span) }
     host.copied(size - WireHeader.byteCount)
-    incoming.removeFirst(count)
-    return EntryPayload(
-      unsealed: buffer.freeze(), count: count, time: time, extra: extra, cluster: host.cluster)
+    return payloads.make(
+      .init(unsealed: frame, count: count, time: time, extra: extra, cluster: cluster))
   }
 
-  private func isLarge(_ body: Bytes) -> Bool { body.byteCount >= Self.joinedBytesMax }
+  private func isLarge(_ body: ByteSlice) -> Bool { body.byteCount >= Self.joinedBytesMax }
 
   // MARK: Effects
 
@@ -460,7 +517,8 @@ final class Group {
     defer { isRunningEffects = false }
     var position = 0
     while position < effects.count {
-      switch effects[position] {
+      // Moved out, because a copy would retain and release its payload.
+      switch exchange(&effects[position], with: .readRefused(id: 0)) {
       case .persistPromise(let ballot, let token):
         host.log.append(promise: ballot, group: index, token: token)
       case .persistEntry(let entry, let token): log(entry, token: token)
@@ -491,7 +549,16 @@ final class Group {
       }
       position += 1
     }
-    effects.removeAll(keepingCapacity: true)
+    if position > 0 { effects.removeAll(keepingCapacity: true) }
+    recyclePayloads()
+  }
+
+  private func recyclePayloads() {
+    let released = withCore { $0.released }
+    while !applied.isEmpty, applied[0].slot <= released {
+      var payload = applied.removeFirst().payload
+      payloads.recycle(&payload)
+    }
   }
 
   private func provide(_ peer: NodeID, from: Slot, through: Slot) {
@@ -518,7 +585,7 @@ final class Group {
     effects.removeLast()
     log(entry, token: token)
     host.log.flush()
-    host.reactor.submit()
+    reactor.submit()
   }
 
   private func log(_ entry: Entry, token: UInt64) {
@@ -546,6 +613,7 @@ final class Group {
 extension Group {
   private func apply(_ entry: Entry) {
     let payload = entry.payload as! EntryPayload
+    applied.append(Applied(slot: entry.slot, payload: payload))
     announcing?.isAnnouncing = payload.isOwn
     // The results of an outvoted state are not history.
     if let history, let app, rebuild == nil {
@@ -568,7 +636,7 @@ extension Group {
   private func respond(to request: RequestHeader, _ verdict: SessionTable.Verdict) {
     let origin = NodeID(rawValue: request.origin)
     // The leader's reply reaches the origin too, so a suspect follower need not give its own.
-    guard leads || origin == host.node && !core.isStateSuspect, !isHalted else { return }
+    guard leads || origin == node && !isStateSuspect, !isHalted else { return }
     switch verdict {
     case .replay(let replies):
       host.complete(
@@ -584,7 +652,7 @@ extension Group {
 
   private func noteState(after slot: Slot) {
     appliedSlot = slot
-    logClock.note(machine.timeElsewhere, at: host.reactor.now)
+    logClock.note(machine.timeElsewhere, at: reactor.now)
     guard isAudited, app?.pendingDigest == nil else { return }
     core.noteState(Applier.digest(machine, chain), behind: slot, into: &effects)
   }
@@ -601,12 +669,12 @@ extension Group {
   private func continueRebuild(now: UInt64) {
     if let leader = core.leader, !host.isReceivingSnapshot(index), rebuild!.shouldAsk(now: now) {
       var header = SnapshotID(anyOf: id, from: rebuild!.slotMin)
-        .header(.snapshotPull, index: 0, cluster: host.cluster, node: host.node)
+        .header(.snapshotPull, index: 0, cluster: cluster, node: node)
       host.send(&header, RawSpan(), to: leader)
     }
     let state = rebuild!.replay(through: appliedSlot, of: id, retired: host.retired) {
       core.decidedPayload($0) as! EntryPayload?
-        ?? host.log.payload(group: index, slot: $0, cluster: host.cluster, pool: host.pool)
+        ?? host.log.payload(group: index, slot: $0, cluster: cluster, pool: reactor.pool)
     }
     guard let state else { return }
     if let failure = (state.machine as? any HaltingMachine)?.failure { return host.halt(failure) }

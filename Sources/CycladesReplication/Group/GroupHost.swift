@@ -9,6 +9,8 @@ protocol GroupHost: AnyObject {
   var incarnation: UInt64 { get }
   var cluster: UInt64 { get }
   var pool: BufferPool { get }
+  var arena: FrameArena { get }
+  var payloads: PayloadPool { get }
   /// The source of monotonic time and random numbers.
   var reactor: Reactor { get }
   /// The cluster's time, in milliseconds since 1970.
@@ -21,13 +23,15 @@ protocol GroupHost: AnyObject {
   /// The nodes that are connected now.
   var connected: [NodeID] { get }
   func send(_ frame: Bytes, to peer: NodeID)
-  /// Sends a frame that may be delayed briefly, to be coalesced with others.
-  func sendSoon(_ frame: Bytes, to peer: NodeID)
+  /// Sends an entry's frame. One that is not urgent may be delayed briefly, to be coalesced.
+  func send(entry frame: ByteSlice, to peer: NodeID, isUrgent: Bool)
   func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID)
   /// Returns a response to the node that submitted the request.
   func complete(_ response: Response, to origin: NodeID, group: Int)
   /// A group has applied a decided entry.
   func noteDecision(isLeading: Bool)
+  /// Makes another event loop iteration follow in about this many nanoseconds, or sooner.
+  func scheduleIteration(within nanoseconds: UInt64)
   /// The group needs ticks again.
   func woke(_ group: Int)
   func leaderChanged(_ group: Int)

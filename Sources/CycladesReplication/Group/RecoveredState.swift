@@ -61,7 +61,7 @@ struct RecoveredState {
           .damagedLog,
           "\(segment.path) changed during recovery: check the disk and restart the node")
       }
-      guard let payload = EntryPayload(frame, header) else {
+      guard let payload = EntryPayload(ByteSlice(frame), header) else {
         throw ReplicationError(
           .damagedLog,
           "\(segment.path): slot \(slot) of group \(configuration.id) has an unknown format; "

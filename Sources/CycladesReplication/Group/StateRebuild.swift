@@ -99,6 +99,6 @@ extension Log {
     guard let header = try? WireHeader(verifying: frame.span, cluster: cluster),
       header.group == UInt32(group), header.slot == slot
     else { return nil }
-    return EntryPayload(frame, header)
+    return EntryPayload(ByteSlice(frame), header)
   }
 }

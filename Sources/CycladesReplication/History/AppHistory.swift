@@ -6,10 +6,15 @@ import Logging
 ///
 /// - Logs begin with the stored `InitialState`.
 /// - The result of each entry goes into the `ResultLog`. An entry that gives another one when it is
-///   applied again halts the machine.
+///   applied again halts the machine. A built-in state needs none: its `apply` runs no app code.
 /// - A release that declares a higher version than its group has may encode replies and states
 ///   differently. Its digests are `incomparable` until a `VersionEntry` restarts them everywhere.
 final class AppHistory {
+  private struct Report {
+    var request: RequestHeader
+    var verdict: SessionTable.Verdict
+  }
+
   let settings: AppSettings
   /// The groups that may have a pending digest.
   var digesting: Set<Int> = []
@@ -17,10 +22,11 @@ final class AppHistory {
   private let reactor: Reactor
   private let logger: Logger
   private let results: ResultLog
+  private let recordsResults: Bool
   private var initial: InitialState
-  private var schedule = StateDigestSchedule()
+  private var schedule: StateDigestSchedule
   /// The verdicts of the entry that is being applied, kept for their capacity.
-  private var verdicts: [(RequestHeader, SessionTable.Verdict)] = []
+  private var verdicts: [Report] = []
 
   /// The reply chain of a replica that takes no part in audits. Snapshots pass it on.
   static let incomparable = UInt64.max
@@ -36,6 +42,8 @@ final class AppHistory {
     self.reactor = reactor
     self.logger = logger
     directory = folder.path
+    schedule = StateDigestSchedule(groupCount: settings.groupCount)
+    recordsResults = machine.runsAppCode
     initial = try InitialState(
       machine.encodedState(atMost: .max) ?? [], in: folder, isFolderNew: isFolderNew, logger: logger
     )
@@ -81,7 +89,7 @@ final class AppHistory {
       var result = results[group, slot]
     {
       digestState(of: app, into: &result)
-      schedule.charge(Int(result.stateByteCount))
+      schedule.charge(Int(result.stateByteCount), now: now)
       results.record(result, group: group)
     }
     results.compact(now: now, covered: covered)
@@ -99,7 +107,7 @@ final class AppHistory {
     _ chain: inout UInt64, _ reply: inout Reply,
     report: (RequestHeader, SessionTable.Verdict) -> Void
   ) {
-    var verdicts: [(RequestHeader, SessionTable.Verdict)] = []
+    var verdicts: [Report] = []
     swap(&verdicts, &self.verdicts)
     defer {
       verdicts.removeAll(keepingCapacity: true)
@@ -109,13 +117,14 @@ final class AppHistory {
     var result = EntryResult(slot: slot, entry: Self.identity(of: payload), replies: 0)
     let context = Applier.advance(&machine, &logTime, payload, group: UInt32(group), slot: slot)
     Applier.apply(payload, context, &machine, nil, &sessions, &chain, &reply) { request, verdict in
-      if case .replay(let replies) = verdict {
+      if recordsResults, case .replay(let replies) = verdict {
         result.replies = WireHeader.checksum(ofBody: replies.rawSpan, cluster: result.replies).low
       }
-      verdicts.append((request, verdict))
+      verdicts.append(Report(request: request, verdict: verdict))
     }
-    let hasChanged = app.changeCount != changeCount
-    if hasChanged { result.replies ^= app.promptDigest }
+    let changes = Int(app.changeCount &- changeCount)
+    let hasChanged = changes > 0
+    if recordsResults, hasChanged { result.replies ^= app.promptDigest }
     if !wasComparable || hasChanged && settings.version > app.appVersion {
       chain = Self.incomparable
     }
@@ -125,13 +134,13 @@ final class AppHistory {
       chain = settings.version > version ? Self.incomparable : 0
     }
     if app.pendingDigest != nil { digesting.insert(group) }
-    if app.failure == nil { check(result, of: app, group: group, hasChanged: hasChanged) }
+    if recordsResults, app.failure == nil { check(result, of: app, group: group, changes: changes) }
     guard app.failure == nil else { return }
-    for (request, verdict) in verdicts { report(request, verdict) }
+    for held in verdicts { report(held.request, held.verdict) }
   }
 
   /// Compares a result with the recorded one, or records it.
-  private func check(_ found: EntryResult, of app: any AppMachine, group: Int, hasChanged: Bool) {
+  private func check(_ found: EntryResult, of app: any AppMachine, group: Int, changes: Int) {
     var result = found
     let isRepeated = results[group, result.slot].map { known in
       guard known.entry == result.entry else { return false }
@@ -142,13 +151,15 @@ final class AppHistory {
     if app.failure != nil { return }
     if isRepeated == true, result.state != 0 { return schedule.cancel(group) }
     if isRepeated == false { results.forget(group, after: result.slot - 1) }
+    let now = reactor.now.nanoseconds
     // A simulation has one release, and encoding would take much of its time.
-    if hasChanged, !reactor.isSimulated, app.runsAppCode,
+    if changes > 0, !reactor.isSimulated,
       schedule.noteChange(
-        in: group, slot: result.slot, byteCount: app.encodedByteCount, now: reactor.now.nanoseconds)
+        in: group, slot: result.slot, commandCount: changes, byteCount: app.encodedByteCount,
+        now: now)
     {
       digestState(of: app, into: &result)
-      schedule.charge(Int(result.stateByteCount))
+      schedule.charge(Int(result.stateByteCount), now: now)
     }
     results.record(result, group: group)
   }

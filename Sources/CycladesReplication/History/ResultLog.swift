@@ -1,5 +1,4 @@
 import CycladesPaxos
-import Glibc
 import Logging
 
 /// What applying one log entry gave on this replica.
@@ -31,16 +30,15 @@ final class ResultLog {
   /// By group, in slot order.
   private var results: [[EntryResult]]
   /// `nil` before `start`, and after a failed write until the file has been rewritten.
-  private var descriptor: Int32?
+  private var file: AppendFile?
   private var isStarted = false
   private var hasWarned = false
-  private var byteCount = 0
-  private var rewriteAtByteCount = 0
+  private var compactAtByteCount = 0
   private var retryAt: UInt64 = 0
   private var buffer = Reply()
 
   private static let recordBytes = 48
-  private static let rewrittenBytesMin = 1 << 20
+  private static let compactedBytesMin = 1 << 20
   private static let retryInterval: UInt64 = 5_000_000_000
   /// About as many bytes of states are encoded to check a replay, besides each group's last state.
   private static let checkedStateBytes = 8 << 20
@@ -62,8 +60,6 @@ final class ResultLog {
     thinOutStates()
   }
 
-  deinit { stop() }
-
   subscript(group: Int, slot: Slot) -> EntryResult? {
     let index = position(of: slot, group)
     return index < results[group].count && results[group][index].slot == slot
@@ -78,17 +74,16 @@ final class ResultLog {
 
   func stop() {
     isStarted = false
-    closeFile()
+    file = nil
   }
 
   func record(_ result: EntryResult, group: Int) {
     insert(result, group)
-    guard let descriptor else { return }
     buffer.removeAll()
     encode(result, group, into: &buffer)
     do {
-      try Files.write(buffer.bytes, to: descriptor, path, at: byteCount)
-      byteCount += Self.recordBytes
+      let record = buffer.bytes
+      try file?.append(record.rawSpan)
     } catch {
       failed(error)
     }
@@ -102,18 +97,21 @@ final class ResultLog {
     if isStarted { rewrite() }
   }
 
-  /// Drops the results that snapshots cover whenever the file has doubled, and retries after a
+  /// Drops the results that snapshots cover once they are half of a large file, and retries after a
   /// failed write.
   func compact(now: UInt64, covered: (Int) -> Slot) {
-    guard isStarted, descriptor == nil ? now >= retryAt : byteCount >= rewriteAtByteCount else {
-      return
-    }
+    let byteCount = file?.byteCount
+    guard isStarted, byteCount.map({ $0 >= compactAtByteCount }) ?? (now >= retryAt) else { return }
     retryAt = now + Self.retryInterval
     for group in results.indices {
       let slot = covered(group)
-      results[group].removeAll { $0.slot <= slot }
+      let count = slot == .max ? results[group].count : position(of: slot + 1, group)
+      results[group].removeFirst(count)
     }
-    rewrite()
+    // A rewrite blocks for two fsyncs.
+    let neededBytes = Self.recordBytes * results.reduce(0) { $0 + $1.count }
+    guard let byteCount, byteCount < 2 * neededBytes else { return rewrite() }
+    compactAtByteCount = byteCount + Self.compactedBytesMin
   }
 
   // MARK: Memory
@@ -131,7 +129,9 @@ final class ResultLog {
 
   private func insert(_ result: EntryResult, _ group: Int) {
     let index = position(of: result.slot, group)
-    if index < results[group].count, results[group][index].slot == result.slot {
+    if index == results[group].count {
+      results[group].append(result)
+    } else if results[group][index].slot == result.slot {
       results[group][index] = result
     } else {
       results[group].insert(result, at: index)
@@ -154,7 +154,7 @@ final class ResultLog {
   // MARK: The file
 
   private func rewrite() {
-    closeFile()
+    file = nil
     var content = Reply()
     for group in results.indices {
       for result in results[group] { encode(result, group, into: &content) }
@@ -163,26 +163,21 @@ final class ResultLog {
       if content.byteCount > 0 || Files.size(of: path) > 0 {
         try Files.replace(path, in: folder.path, with: content.bytes)
       }
-      descriptor = try Files.open(path, O_WRONLY | O_CREAT)
+      file = try AppendFile(path, byteCount: content.byteCount)
     } catch {
       return failed(error)
     }
-    byteCount = content.byteCount
-    rewriteAtByteCount = max(Self.rewrittenBytesMin, 2 * byteCount)
+    compactAtByteCount = content.byteCount + Self.compactedBytesMin
     hasWarned = false
   }
 
   private func failed(_ error: ReplicationError) {
-    closeFile()
+    file = nil
     if hasWarned { return }
     hasWarned = true
     logger.warning(
       "cannot record results; a replay is not checked until a retry succeeds",
       metadata: ["error": "\(error)"])
-  }
-
-  private func closeFile() {
-    if let open = descriptor.take() { Files.close(open) }
   }
 
   private func encode(_ result: EntryResult, _ group: Int, into output: inout Reply) {

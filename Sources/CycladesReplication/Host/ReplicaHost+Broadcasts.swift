@@ -27,8 +27,4 @@ extension ReplicaHost {
       notify(notice, to: peer)
     }
   }
-
-  func receivedBroadcast(_ frame: Bytes, from peer: NodeID) {
-    delegate?.noticed(frame.span.extracting(WireHeader.byteCount..<frame.byteCount), from: peer)
-  }
 }

@@ -23,7 +23,7 @@ extension ReplicaHost {
   func resendHello(to peer: NodeID) {
     let body = helloBody
     var header = helloHeader(bodyByteCount: body.count)
-    peerDirectory.link(to: peer)?.send(&header, body.rawSpan)
+    send(&header, body.rawSpan, to: peer)
   }
 
   private func helloHeader(bodyByteCount: Int, _ refusal: PeerRefusal? = nil) -> WireHeader {

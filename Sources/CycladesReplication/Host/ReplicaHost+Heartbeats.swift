@@ -56,7 +56,7 @@ extension ReplicaHost {
     heartbeat.flags = Frames.acceptsWatchdog | (isSlow ? Frames.isSlowHeartbeat : 0)
     heartbeat.token = folderGeneration
     heartbeat.time = reactor.wallClockMilliseconds
-    peerDirectory.link(to: peer)?.send(&heartbeat, RawSpan())
+    send(&heartbeat, RawSpan(), to: peer)
   }
 
   func receivedHeartbeat(_ heartbeat: WireHeader, from peer: NodeID) {

@@ -11,13 +11,26 @@ import Logging
 // of date. So a group's log never replaces a record, and a replica learns decisions from any folder.
 
 extension ReplicaHost {
+  /// A peer and the data folder of its last handshake, looked up once for a whole bundle.
+  struct Sender {
+    let node: NodeID
+    let incarnation: UInt64
+    fileprivate let hasRecordedFolder: Bool
+  }
+
+  func sender(_ peer: NodeID) -> Sender {
+    let incarnation = peerDirectory.incarnation(of: peer)
+    return Sender(
+      node: peer, incarnation: incarnation,
+      hasRecordedFolder: folder.superblock.durable.identity.peers[peer] == incarnation)
+  }
+
   /// Whether all of a peer's messages may reach the Paxos core. They may if the peer has its recorded
   /// folder, if the group has decided on its folder (the core checks that case itself), or if it has
   /// no vote that it could have forgotten.
-  func mayCount(_ peer: NodeID, _ replica: Group) -> Bool {
-    let incarnation = peerDirectory.incarnation(of: peer)
-    if folder.superblock.durable.identity.peers[peer] == incarnation { return true }
-    return replica.core.schedule.members(peer).contains { $0.incarnation != 0 || !$0.kind.votes }
+  func mayCount(_ sender: Sender, _ replica: Group) -> Bool {
+    sender.hasRecordedFolder
+      || replica.core.schedule.has(sender.node) { $0.incarnation != 0 || !$0.kind.votes }
   }
 
   /// Lets a replica catch up from a peer that may not count, but has decided more. Those decisions

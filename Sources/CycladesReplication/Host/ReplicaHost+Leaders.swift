@@ -6,7 +6,7 @@ extension ReplicaHost {
   /// The leader of a group, as far as this node knows.
   public func leader(of group: UInt32) -> NodeID? {
     guard group < UInt32(replicas.count) else { return nil }
-    if let replica = follower(Int(group)) { return replica.core.leader ?? leaderHints[Int(group)] }
+    if let replica = follower(Int(group)) { return replica.leader ?? leaderHints[Int(group)] }
     return candidate(Int(group))
   }
 
@@ -21,7 +21,7 @@ extension ReplicaHost {
   /// The current destination of a group's requests.
   func route(to group: Int) -> Route {
     if let replica = follower(group) {
-      guard let leader = leaderHints[group] ?? replica.core.leader else { return .nowhere }
+      guard let leader = leaderHints[group] ?? replica.leader else { return .nowhere }
       if leader == node { return replica.leads ? .here : .nowhere }
       return peerDirectory.isConnected(leader) ? .peer(leader) : .nowhere
     }
@@ -33,7 +33,7 @@ extension ReplicaHost {
   /// the node that it named, or else to the next peer.
   func redirected(_ group: Int, by asked: NodeID, _ leader: NodeID) {
     let replica = follower(group)
-    if replica == nil || asked == leaderHints[group] ?? replica?.core.leader {
+    if replica == nil || asked == leaderHints[group] ?? replica?.leader {
       let next = replica == nil ? peer(after: asked, group) : nil
       leaderHints[group] = peerDirectory.canServeRequests(leader) ? leader : next
     }
@@ -67,7 +67,7 @@ extension ReplicaHost {
 
   /// The leader to name in a redirect. A node without a replica has only a hint and does not pass
   /// it on, because two such nodes could redirect to each other forever.
-  func knownLeader(of group: Int) -> NodeID? { follower(group)?.core.leader }
+  func knownLeader(of group: Int) -> NodeID? { follower(group)?.leader }
 
   /// The local replica, unless the group has excluded this node and will not tell it the leader.
   private func follower(_ group: Int) -> Group? {

@@ -2,7 +2,7 @@ public import CycladesPaxos
 public import CycladesTransport
 import Logging
 
-// Connects to peers and dispatches the frames that they send.
+// Connects to peers, and tells the groups when they come and go.
 
 extension ReplicaHost {
   /// Sets a peer's address, and keeps a connection to it from now on.
@@ -33,6 +33,7 @@ extension ReplicaHost {
 
 extension ReplicaHost: PeerHost {
   var decisions: UInt64 { counters.decisions }
+  var usesBundles: Bool { configuration.usesBundles }
 
   func nextAddress(of peer: NodeID, after address: SocketAddress) -> SocketAddress {
     peerDirectory[addressesOf: peer].next(after: address, own: configuration.peers[node])
@@ -50,7 +51,7 @@ extension ReplicaHost: PeerHost {
       resendHello(to: peer)
     }
     for index in held {
-      guard let replica = member(index), mayCount(peer, replica) else { continue }
+      guard let replica = member(index), mayCount(sender(peer), replica) else { continue }
       replica.step(.connected(peer, incarnation: peerDirectory.incarnation(of: peer)))
     }
   }
@@ -66,92 +67,6 @@ extension ReplicaHost: PeerHost {
     // Its last frames may still be in flight, and would count as a sign of life.
     peerDirectory.dropInbound(from: peer)
     for index in held { member(index)?.step(.ended(peer, now: now)) }
-  }
-
-  /// Whether a non-member asks what was decided. That is allowed with any folder, because it is how
-  /// a removed node learns of its removal.
-  private func isInquiry(_ header: WireHeader, of peer: NodeID, _ replica: Group) -> Bool {
-    (header.kind == .canvass || header.kind == .fetch)
-      && replica.core.schedule.members(peer).isEmpty
-  }
-
-  func received(_ frame: Bytes, from peer: NodeID) -> Bool {
-    if isStopping || passOn(frame, from: peer) { return true }
-    guard let header = try? WireHeader(verifying: frame.span, cluster: cluster),
-      header.group < UInt32(replicas.count) || configuration.mayAddGroups
-    else {
-      logger.warning(
-        "corrupt frame from a peer; closing the connection", metadata: ["peer": "\(peer)"])
-      return false
-    }
-    if peerDirectory.isForeign(peer), !Origin.isAllowedFromForeignNode(header.kind) {
-      return true
-    }
-    let group = Int(header.group)
-    guard group < replicas.count else {
-      if header.kind == .request || header.kind == .query {
-        complete(.notLeader(leader: nil), to: peer, group: group)
-      }
-      return true
-    }
-    switch header.kind {
-    case .hello:
-      guard case .success = acceptHello(frame) else { return false }
-      return true
-    case .request: return receivedRequest(frame, from: peer, group)
-    case .query:
-      receivedQuery(header, frame, from: peer, group)
-      return true
-    case .reply:
-      complete(remote: header, frame, group)
-      return true
-    case .pulse:
-      receivedHeartbeat(header, from: peer)
-      return true
-    case .notice:
-      receivedBroadcast(frame, from: peer)
-      return true
-    case .snapshotHead, .snapshotPart, .snapshotEnd, .snapshotOffer, .snapshotPull:
-      snapshots.received(header, frame, from: peer)
-      return true
-    default:
-      guard let entries = Frames.entries(frame, header, cluster: cluster),
-        let message = header.message(entries: entries)
-      else { return false }
-      guard let replica = member(group) ?? join(group, header) else { return true }
-      if mayCount(peer, replica) || isInquiry(header, of: peer, replica) {
-        replica.received(message, from: peer, incarnation: peerDirectory.incarnation(of: peer))
-      } else {
-        catchUp(replica, by: message, from: peer)
-      }
-      return true
-    }
-  }
-
-  private func receivedQuery(_ header: WireHeader, _ frame: Bytes, from peer: NodeID, _ group: Int)
-  {
-    guard let replica = member(group), replica.leads else {
-      return complete(.notLeader(leader: knownLeader(of: group)), to: peer, group: group)
-    }
-    busy.insert(group)
-    let query = Queries.Query(
-      origin: peer, id: header.token, body: frame.slice(WireHeader.byteCount..<frame.byteCount),
-      acceptsPartialReply: header.flags == Frames.acceptsPartialReply)
-    replica.read(
-      query, confirming: mayCount(peer, replica) ? header.ballot : .zero,
-      incarnation: peerDirectory.incarnation(of: peer))
-  }
-
-  private func receivedRequest(_ frame: Bytes, from peer: NodeID, _ group: Int) -> Bool {
-    let body = frame.slice(WireHeader.byteCount..<frame.byteCount)
-    guard let request = RequestHeader(body.span), Int(request.size) == body.byteCount,
-      request.origin == peer.rawValue
-    else { return false }
-    busy.insert(group)
-    if member(group)?.lead(body, frame: nil) != true {
-      complete(.notLeader(leader: knownLeader(of: group)), to: peer, group: group)
-    }
-    return true
   }
 }
 

@@ -46,14 +46,13 @@ extension ReplicaHost {
   }
 
   /// Completes a request with a `reply` frame from a peer.
-  func complete(remote header: WireHeader, _ frame: Bytes, _ group: Int) {
-    let body = frame.slice(WireHeader.byteCount..<frame.byteCount)
+  func complete(remote header: WireHeader, _ body: RawSpan, _ group: Int) {
     switch Frames.ReplyKind(rawValue: header.flags) {
     case .writeReplies:
       forwarders[group].complete(
-        session: header.extra, sequence: header.token, replies: body.span)
+        session: header.extra, sequence: header.token, replies: body)
     case .outOfOrder: forwarders[group].outOfOrder(session: header.extra, expected: header.token)
-    case .readReplies: forwarders[group].complete(read: header.token, replies: body.span)
+    case .readReplies: forwarders[group].complete(read: header.token, replies: body)
     case .notLeader: redirected(group, by: header.sender, header.ballot.node)
     case nil: break
     }

@@ -24,7 +24,7 @@ extension ReplicaHost {
   func passOn(_ frame: Bytes, from peer: NodeID) -> Bool {
     guard let siblings,
       let header = try? WireHeader(verifyingHeaderOf: frame.span, cluster: cluster),
-      header.kind != .notice
+      header.kind != .notice, header.kind != .bundle
     else { return false }
     if header.kind == .pulse {
       // Every host needs heartbeats: a leader that sees no live peer lets its group go quiet.
@@ -37,6 +37,23 @@ extension ReplicaHost {
     siblings.pass(
       frame, from: peer, incarnation: peerDirectory.incarnation(of: peer),
       to: configuration.share.owner(of: header.group))
+    return true
+  }
+
+  /// Passes on a bundle's record for a group of another host, as a frame; false if it is for this one.
+  func passOn(_ record: WireHeader, body: RawSpan, from sender: Sender) -> Bool {
+    guard let siblings, !configuration.share.has(record.group), record.kind != .notice else {
+      return false
+    }
+    // Without memory it is lost, as any message may be.
+    guard let room = try? arena.allocate(record.frameByteCount) else { return true }
+    let frame = room.slice(0..<record.frameByteCount)
+    var header = record
+    frame.write(body, at: WireHeader.byteCount)
+    frame.seal(&header)
+    siblings.pass(
+      frame.object, from: sender.node, incarnation: sender.incarnation,
+      to: configuration.share.owner(of: record.group))
     return true
   }
 

@@ -36,6 +36,8 @@ public final class ReplicaHost {
   let logger: Logger
   let cluster: UInt64
   let folder: DataFolder
+  let arena: FrameArena
+  let payloads = PayloadPool()
   var storage: Log!
   var snapshots: Snapshots!
   /// Set if the groups hold an app's typed state.
@@ -61,19 +63,23 @@ public final class ReplicaHost {
   var refused: [(RequestContext, Refusal)] = []
   /// Whether something was submitted since the current round of `turnEnding` began.
   var hasNewWork = false
+  /// Whether more records follow the one that is being handled.
+  var isInsideBundle = false
   /// The last incarnation with which each peer was re-added.
   var readdedFolders: [NodeID: UInt64] = [:]
   var departures = Departures()
   /// When peers are next checked for lost folders and departures.
   private var peerCheckAt: UInt64 = 0
+  /// When the timer of `scheduleIteration(within:)` fires.
+  private var iterationAt: UInt64 = 0
   private var scrubber = Scrubber()
   /// When machines are next checked for expired state and garbage, and whether some is being freed.
   private var sweep = (dueAt: UInt64(0), isReclaiming: false)
   /// The groups that clients may be waiting for.
   private let guardedBusy: Guarded<WorkList>
   var busy: WorkList {
-    _read { yield guardedBusy.value }
-    _modify { yield &guardedBusy.value }
+    @inline(__always) _read { yield guardedBusy.value }
+    @inline(__always) _modify { yield &guardedBusy.value }
   }
   /// The groups whose replicas need ticks.
   var awake: WorkList
@@ -106,6 +112,7 @@ public final class ReplicaHost {
     self.configuration = configuration
     self.reactor = reactor
     self.logger = logger
+    arena = FrameArena(reactor.pool)
     retired = RetiredMachines(on: reactor)
     stalls = StallTracker(configuration.timing)
     announcement = configuration.announcement
@@ -326,7 +333,7 @@ public final class ReplicaHost {
     storage.tick(now)
     scrub()
     for group in busy.groups {
-      forwarders[group].timeOutRequests()
+      forwarders[group].timeOutRequests(now: now)
       if hasSparseHeartbeats { doubtSilentLeader(of: group) }
     }
     busy.keep { !forwarders[$0].isIdle || replicas[$0]?.hasWork == true }
@@ -376,16 +383,19 @@ extension ReplicaHost: TurnObserver {
   /// starts the log's group commit.
   public func turnEnding() {
     if isStopping { return }
+    let now = now
+    let commitWait = storage.commitWait.nanoseconds
     // Completions may make callers submit more. A few rounds save those an iteration of delay.
     for _ in 0..<4 {
       hasNewWork = false
       completeRefused()
       let isBatching = storage.isWriting || shouldDelayBatch()
       for position in 0..<busy.groups.count {
-        forwarders[busy.groups[position]].dispatch(isBatching: isBatching)
+        forwarders[busy.groups[position]].dispatch(isBatching: isBatching, now: now)
       }
       for position in 0..<busy.groups.count {
-        replicas[busy.groups[position]]?.iterationEnding(isBatching: isBatching)
+        replicas[busy.groups[position]]?.iterationEnding(
+          isBatching: isBatching, commitWait: commitWait, now: now)
       }
       if !isBatching { batching.noteDispatch(at: now) }
       if !hasNewWork { break }
@@ -451,12 +461,17 @@ extension ReplicaHost: GroupHost {
   var now: UInt64 { reactor.now.nanoseconds }
   var log: Log { storage }
 
-  func send(_ frame: Bytes, to peer: NodeID) { peerDirectory.link(to: peer)?.send(frame) }
+  func output(to peer: NodeID) -> PeerOutput? { peerDirectory.link(to: peer)?.output }
 
-  func sendSoon(_ frame: Bytes, to peer: NodeID) { peerDirectory.link(to: peer)?.sendSoon(frame) }
+  func send(_ frame: Bytes, to peer: NodeID) { output(to: peer)?.send(frame) }
+
+  func send(entry frame: ByteSlice, to peer: NodeID, isUrgent: Bool) {
+    guard let link = peerDirectory.link(to: peer) else { return }
+    if isUrgent { link.output?.send(entry: frame) } else { link.sendSoon(entry: frame) }
+  }
 
   func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID) {
-    peerDirectory.link(to: peer)?.send(&header, body)
+    output(to: peer)?.send(&header, body)
   }
 
   func offerSnapshot(_ group: Int, to peer: NodeID) { snapshots.offer(group, to: peer) }
@@ -473,7 +488,9 @@ extension ReplicaHost: GroupHost {
 
   func copied(_ byteCount: Int) { counters.copiedBytes += UInt64(byteCount) }
 
-  var isLastAppend: Bool { reactor.isAtLastFrame && busy.groups.isEmpty && !storage.isWriting }
+  var isLastAppend: Bool {
+    !isInsideBundle && reactor.isAtLastFrame && busy.groups.isEmpty && !storage.isWriting
+  }
 
   func halt(_ error: ReplicationError) {
     if !isStopping { fail(error, "stopping: the state machine cannot apply the log") }
@@ -482,6 +499,12 @@ extension ReplicaHost: GroupHost {
   func noteDecision(isLeading: Bool) {
     counters.applied += 1
     if isLeading { counters.decisions += 1 }
+  }
+
+  func scheduleIteration(within nanoseconds: UInt64) {
+    guard now >= iterationAt else { return }
+    iterationAt = now + nanoseconds
+    reactor.schedule(after: .nanoseconds(nanoseconds)) {}
   }
 
   func woke(_ group: Int) { awake.insert(group) }
@@ -512,7 +535,7 @@ extension ReplicaHost: ForwarderHost {
     member(group)?.readHere(query.body, id: query.id) ?? false
   }
 
-  func confirmedBallot(of group: Int) -> Ballot { member(group)?.core.confirmedBallot ?? .zero }
+  func confirmedBallot(of group: Int) -> Ballot { member(group)?.confirmedBallot ?? .zero }
 
   func header(_ kind: WireHeader.Kind, group: Int, bodyByteCount: Int) -> WireHeader {
     WireHeader(

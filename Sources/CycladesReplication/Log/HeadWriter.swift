@@ -57,19 +57,19 @@ final class HeadWriter: FileCompletion {
     return true
   }
 
+  /// Whether a write of this size uses direct I/O, and must therefore be one page-aligned slice.
+  func isDirect(_ byteCount: Int) -> Bool { direct != nil && byteCount <= Self.joinedBytesMax }
+
   /// Writes the slices consecutively, `byteCount` bytes in whole sectors; one write at a time.
-  ///
-  /// Returns the number of bytes that had to be copied.
   func write(
     _ slices: [Bytes], byteCount: Int, at offset: Int, completion: any FileCompletion, token: UInt64
-  ) throws(TransportError) -> Int {
-    guard let direct, byteCount <= HeadWriter.joinedBytesMax else {
-      reactor.write(
+  ) {
+    guard let direct, isDirect(byteCount) else {
+      return reactor.write(
         slices, to: segment.descriptor, at: Int64(offset), durable: true, completion: completion,
         token: token)
-      return 0
     }
-    let bytes = try Bytes(joining: slices, owedBy: reactor.pool)
+    let bytes = slices[0]
     if offset + byteCount > uncachedThrough {
       // The cache may hold zeros or the file's old content. A direct write would have a kernel
       // thread evict them first, which takes half as long as the write.
@@ -79,8 +79,7 @@ final class HeadWriter: FileCompletion {
     precondition(underWay == nil && bytes.byteCount == byteCount)
     underWay = (bytes, Int64(offset), completion)
     reactor.write(
-      [bytes], to: direct, at: Int64(offset), durable: true, completion: self, token: token)
-    return byteCount
+      slices, to: direct, at: Int64(offset), durable: true, completion: self, token: token)
   }
 
   func completed(_ token: UInt64, result: Int) {

@@ -28,8 +28,8 @@ protocol LogOwner: AnyObject {
 ///
 /// Appends are collected until the event loop iteration ends. `flush` then issues them as one write
 /// with fsync semantics, and the next batch collects while it is in flight. So an idle log writes
-/// at once, a busy one writes ever larger batches, and at most one write is in flight. Frames are
-/// written by reference. Each follows a prefix that binds it to its position (`cyc_log_record.h`),
+/// at once, a busy one writes ever larger batches, and at most one write is in flight. Large frames
+/// are not copied. Each frame follows a prefix that binds it to its position (`cyc_log_record.h`),
 /// and each write ends with parity that restores any one of its sectors (`cyc_log_write.h`).
 ///
 /// A promise counts as durable only when the `Superblock` holds it too.
@@ -92,9 +92,13 @@ final class Log: FileCompletion {
   private var writer: HeadWriter?
   private var pending: [LogRecord] = []
   private var inFlight: [LogRecord] = []
+  /// Empty between calls, and kept for their capacity.
+  private var spareRecords: [LogRecord] = []
+  private var slices: [Bytes] = []
   private var inFlightBytes = 0
   /// A moving average.
   private var typicalWriteBytes = 0
+  private(set) var commitWait = CommitWait()
   private var writing = false
   private var writingSince: UInt64 = 0
   /// When the last write ended, in nanoseconds of the reactor's clock.
@@ -185,7 +189,7 @@ final class Log: FileCompletion {
 
   /// Appends an entry's frame; it is reported under `token` when durable. Token 0 marks an entry
   /// that is logged again.
-  func append(entry frame: Bytes, slot: Slot, ballot: Ballot, group: Int, token: UInt64) {
+  func append(entry frame: ByteSlice, slot: Slot, ballot: Ballot, group: Int, token: UInt64) {
     promised[group] = max(promised[group], ballot)
     pending.append(LogRecord(group: group, content: .entry(frame, slot), token: token))
   }
@@ -220,8 +224,12 @@ final class Log: FileCompletion {
     // Wait for zeros in flight, which must not land on records.
     if zeroing && head + byteCount > preparedThrough { return }
     generation += 1
-    inFlight.append(contentsOf: pending[..<count])
-    pending.removeFirst(count)
+    if count == pending.count {
+      swap(&inFlight, &pending)
+    } else {
+      inFlight.append(contentsOf: pending[..<count])
+      pending.removeFirst(count)
+    }
     inFlightBytes = byteCount
     do {
       var place = cyc_log_prefix()
@@ -230,12 +238,14 @@ final class Log: FileCompletion {
       place.start = UInt32(head)
       place.length = UInt32(length)
       place.generation = generation
-      let slices = try LogEncoding.encode(&inFlight, place, pool: reactor.pool)
+      let isDirect = writer!.isDirect(byteCount)
+      try LogEncoding.encode(
+        &inFlight, place, isContiguous: isDirect, pool: reactor.pool, into: &slices)
       writing = true
       writingSince = reactor.now.nanoseconds
-      counters.joinedBytes += UInt64(
-        try writer!.write(
-          slices, byteCount: byteCount, at: head, completion: self, token: Token.write))
+      if isDirect { counters.joinedBytes += UInt64(byteCount) }
+      writer!.write(slices, byteCount: byteCount, at: head, completion: self, token: Token.write)
+      slices.removeAll(keepingCapacity: true)
     } catch {
       return fail(ReplicationError(.ioFailed, "out of memory for a log write: \(error)"))
     }
@@ -312,21 +322,32 @@ final class Log: FileCompletion {
     durablePosition = LogPosition(
       segment: UInt32(segments[segments.count - 1].number), offset: UInt32(head),
       generation: generation)
-    let records = inFlight
-    inFlight.removeAll(keepingCapacity: true)
+    var records = exchange(&inFlight, with: exchange(&spareRecords, with: []))
+    report(records)
+    records.removeAll(keepingCapacity: true)
+    spareRecords = records
+  }
+
+  private func report(_ records: [LogRecord]) {
+    let owner = owner
     for record in records {
       note(record)
       // The owner may have stopped the log.
       if isClosed { return }
     }
+    // One bit per group, modulo a prime because a host may own only every n-th.
+    var groups: UInt64 = 0
+    let duration = idleSince - min(idleSince, writingSince)
     for (position, record) in records.enumerated() where record.token > 0 {
       // Tokens are cumulative, so only the last of a group's consecutive records is reported.
       let next = position + 1
       if next < records.count && records[next].group == record.group && records[next].token > 0 {
         continue
       }
+      groups |= 1 << (record.group % 61)
       owner.logged(group: record.group, token: record.token)
     }
+    commitWait.noteWrite(groupCount: groups.nonzeroBitCount, lasting: duration)
   }
 
   private func note(_ record: LogRecord) {

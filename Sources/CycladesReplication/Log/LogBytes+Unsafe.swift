@@ -26,27 +26,30 @@ extension LogEncoding {
   }
 
   /// The locator of a frame at a position of its write.
-  static func locator(of frame: Bytes, at position: Int) -> UInt64 {
+  static func locator(of frame: ByteSlice, at position: Int) -> UInt64 {
     unsafe cyc_log_locator(frame.unsafeStart, frame.byteCount, position)
   }
 
-  /// The parity of a write of `length` bytes.
-  static func parity(
-    of slices: [Bytes], length: Int, pool: BufferPool
-  ) throws(TransportError) -> Bytes {
-    let size = cyc_log_parity_size(length)
-    var buffer = try Buffer(minimumCapacity: size, owedBy: pool)
-    buffer.appendZeros(size)
-    unsafe buffer.withUnsafeMutableBytes { parity in
+  /// Appends the parity of a write of `length` bytes: those of the buffer and of the references.
+  static func appendParity(to buffer: inout Buffer, _ references: [Reference], length: Int) {
+    let end = buffer.byteCount
+    buffer.appendZeros(cyc_log_parity_size(length))
+    unsafe buffer.withUnsafeMutableBytes { bytes in
+      let start = bytes.baseAddress!
       var position = 0
-      for slice in slices {
-        unsafe cyc_log_parity_add(
-          parity.baseAddress!, length, position, slice.unsafeStart, slice.byteCount)
-        position += slice.byteCount
+      func add(_ part: UnsafeRawPointer, _ byteCount: Int) {
+        unsafe cyc_log_parity_add(start + end, length, position, part, byteCount)
+        position += byteCount
       }
-      precondition(position == length, "the slices are the whole write")
+      var from = 0
+      for reference in references {
+        unsafe add(start + from, reference.cut - from)
+        unsafe add(reference.frame.unsafeStart, reference.frame.byteCount)
+        from = reference.cut
+      }
+      unsafe add(start + from, end - from)
+      precondition(position == length, "the parts are the whole write")
     }
-    return buffer.freeze()
   }
 }
 

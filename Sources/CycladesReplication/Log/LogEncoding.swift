@@ -6,7 +6,7 @@ import CycladesTransport
 struct LogRecord {
   enum Content {
     case promise(Ballot)
-    case entry(Bytes, Slot)
+    case entry(ByteSlice, Slot)
     case drop(Slot)
     /// Repeated at the start of a segment, so that no older segment is needed for it.
     case repeatedPromise(Ballot)
@@ -20,7 +20,7 @@ struct LogRecord {
   var token: UInt64 = 0
   var location = LogLocation(segment: 0, offset: 0, byteCount: 0)
 
-  var frame: Bytes? {
+  var frame: ByteSlice? {
     if case .entry(let frame, _) = content { frame } else { nil }
   }
 
@@ -51,6 +51,8 @@ enum LogEncoding {
   static let blockBytes = Int(CYC_LOG_BLOCK_SIZE)
   private static let recordsMax = 400
   private static let bytesMax = 16 << 20
+  /// Copying a frame of up to this size costs less than a slice of its own.
+  private static let copiedBytesMax = 1024
 
   /// How many of the records fit into one write, and its length, padding included and parity not.
   static func measure(_ records: [LogRecord]) -> (count: Int, length: Int) {
@@ -71,61 +73,73 @@ enum LogEncoding {
     (value + alignment - 1) & ~(alignment - 1)
   }
 
-  /// Encodes a write and sets each record's location. Prefixes, padding and parity come from two
-  /// small buffers; frames are referenced, not copied.
+  /// Encodes a write into `slices`, which must be empty, and sets each record's location. Large
+  /// frames are referenced; all else is in one buffer.
   ///
-  /// The log may exceed the memory budget, here and while writing: a node that cannot write its log
-  /// has to stop, and one write needs little.
+  /// The log may exceed the memory budget: a node that cannot write its log has to stop, and one
+  /// write needs little.
   ///
-  /// - Parameter place: The fields that all prefixes share: log, segment, start, length and
-  ///   generation of the write.
+  /// - Parameters:
+  ///   - place: The fields that all prefixes share: log, segment, start, length and generation of
+  ///     the write.
+  ///   - isContiguous: Whether large frames are copied too, which gives one page-aligned slice.
   static func encode(
-    _ records: inout [LogRecord], _ place: cyc_log_prefix, pool: BufferPool
-  ) throws(TransportError) -> [Bytes] {
-    let room =
-      records.count * (Int(CYC_LOG_PREFIX_SIZE) + 8) + Int(CYC_LOG_PREFIX_SIZE) + blockBytes
-    var prefixes = try Buffer(minimumCapacity: room, owedBy: pool)
-    var cuts: [Int] = []
-    cuts.reserveCapacity(records.count)
+    _ records: inout [LogRecord], _ place: cyc_log_prefix, isContiguous: Bool, pool: BufferPool,
+    into slices: inout [Bytes]
+  ) throws(TransportError) {
+    let length = Int(place.length)
+    var room = length + cyc_log_parity_size(length)
+    if !isContiguous {
+      for record in records {
+        if let frame = record.frame, frame.byteCount > copiedBytesMax { room -= frame.byteCount }
+      }
+    }
+    var buffer = try Buffer(minimumCapacity: room, owedBy: pool)
+    var references: [Reference] = []
     var prefix = place
     var offset = Int(place.start)
     for position in records.indices {
       let start = align(offset, Int(CYC_LOG_RECORD_ALIGNMENT))
-      prefixes.appendZeros(start - offset)
-      let frame = records[position].frame?.byteCount ?? 0
-      let size = Int(CYC_LOG_PREFIX_SIZE) + frame
+      buffer.appendZeros(start - offset)
+      let frame = records[position].frame
+      let frameStart = start + Int(CYC_LOG_PREFIX_SIZE)
+      offset = frameStart + (frame?.byteCount ?? 0)
       records[position].location = LogLocation(
-        segment: place.segment, offset: UInt32(start + Int(CYC_LOG_PREFIX_SIZE)),
-        byteCount: UInt32(frame))
-      prefix.size = UInt32(size)
+        segment: place.segment, offset: UInt32(frameStart), byteCount: UInt32(offset - frameStart))
+      prefix.size = UInt32(offset - start)
       prefix.first = position == 0 ? 1 : 0
       prefix.offset = UInt32(start)
       prefix.group = UInt32(records[position].group)
       records[position].describe(in: &prefix)
-      if frame > Int(CYC_LOG_LOCATOR_THRESHOLD), let bytes = records[position].frame {
-        prefix.round = locator(of: bytes, at: start + Int(CYC_LOG_PREFIX_SIZE) - Int(place.start))
+      if let frame, frame.byteCount > Int(CYC_LOG_LOCATOR_THRESHOLD) {
+        prefix.round = locator(of: frame, at: frameStart - Int(place.start))
       }
-      append(prefix, to: &prefixes)
-      cuts.append(prefixes.byteCount)
-      offset = start + size
+      append(prefix, to: &buffer)
+      guard let frame else { continue }
+      if isContiguous || frame.byteCount <= copiedBytesMax {
+        buffer.append(frame.span)
+      } else {
+        references.append(Reference(cut: buffer.byteCount, frame: frame))
+      }
     }
     let end = align(offset, Int(CYC_LOG_RECORD_ALIGNMENT))
-    prefixes.appendZeros(end - offset)
-    append(self.end(of: prefix, at: UInt32(end)), to: &prefixes)
-    let length = Int(place.length)
-    prefixes.appendZeros(Int(place.start) + length - end - Int(CYC_LOG_PREFIX_SIZE))
-    let all = prefixes.freeze()
-    var slices: [Bytes] = []
-    slices.reserveCapacity(2 * records.count + 2)
+    buffer.appendZeros(end - offset)
+    append(self.end(of: prefix, at: UInt32(end)), to: &buffer)
+    buffer.appendZeros(Int(place.start) + length - end - Int(CYC_LOG_PREFIX_SIZE))
+    appendParity(to: &buffer, references, length: length)
+    let all = ByteSlice(buffer.freeze())
     var from = 0
-    for (position, cut) in cuts.enumerated() {
-      guard let frame = records[position].frame else { continue }
-      slices.append(all.slice(from..<cut))
-      slices.append(frame)
-      from = cut
+    for reference in references {
+      slices.append(all.slice(from..<reference.cut).object)
+      slices.append(reference.frame.object)
+      from = reference.cut
     }
-    slices.append(all.slice(from..<all.byteCount))
-    slices.append(try parity(of: slices, length: length, pool: pool))
-    return slices
+    slices.append(all.dropFirst(from).object)
+  }
+
+  /// A frame that is not copied, and the offset in the write's buffer at which it belongs.
+  struct Reference {
+    var cut: Int
+    var frame: ByteSlice
   }
 }

@@ -1,17 +1,16 @@
 import CycladesPaxos
 import CycladesTransport
 
-extension Bytes {
-  /// The start, for writing. Only the creator may use it, before sharing the bytes.
-  var exclusiveStart: UnsafeMutableRawPointer {
-    unsafe UnsafeMutableRawPointer(mutating: unsafeStart)
-  }
-
+extension ByteSlice {
   /// Writes a frame's header, both checksums included, into the 128 bytes left free for it.
   func seal(_ header: inout WireHeader) {
     precondition(header.frameByteCount == byteCount)
     unsafe header.seal(exclusiveStart)
   }
+}
+
+extension Bytes {
+  func seal(_ header: inout WireHeader) { ByteSlice(self).seal(&header) }
 }
 
 extension Reactor {

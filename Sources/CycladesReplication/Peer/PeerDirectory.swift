@@ -24,9 +24,7 @@ final class PeerDirectory {
 
   private unowned let host: any PeerHost
   private let listener: PeerListener
-  private var links: [NodeID: PeerLink] = [:] {
-    didSet { ids = links.keys.sorted() }
-  }
+  private var links = NodeTable<PeerLink>()
   private var details: [NodeID: Details] = [:]
   private var handshakes = PeerHandshakes()
   private var origins: [NodeID: UInt64] = [:]
@@ -59,9 +57,9 @@ final class PeerDirectory {
   func link(to peer: NodeID) -> PeerLink? { links[peer] }
 
   /// The peers that have a link, in the order of their IDs.
-  private(set) var ids: [NodeID] = []
+  var ids: [NodeID] { links.keys }
 
-  var count: Int { links.count }
+  var count: Int { ids.count }
 
   /// Whether the handshake on the link to a peer is complete.
   func isConnected(_ peer: NodeID) -> Bool { links[peer]?.isReady == true }
@@ -89,14 +87,14 @@ final class PeerDirectory {
   /// Closes the link to a peer and forgets its addresses.
   func remove(_ peer: NodeID) {
     details[peer]?.addresses = PeerAddresses()
-    links.removeValue(forKey: peer)?.stop(flush: false)
+    links[peer].take()?.stop(flush: false)
   }
 
   /// Closes the connections of peers that have timed out, and drops all that is known of them.
   func forget(_ peers: Set<NodeID>) {
     listener.drop(peers)
     for peer in peers.sorted() {
-      links[peer]?.stop(flush: false)
+      links[peer].take()?.stop(flush: false)
       details[peer] = nil
       handshakes.forget(peer)
       setOrigin(nil, of: peer, isForeign: false)
@@ -104,7 +102,6 @@ final class PeerDirectory {
       slowPeers.remove(peer)
       _ = missing.remove(peer)
     }
-    links = links.filter { !peers.contains($0.key) }
   }
 
   func stop(flush: Bool) {

@@ -12,7 +12,7 @@ extension MembershipSchedule {
 /// A node that comes back with another folder has forgotten its promises. It is accepted so that it
 /// can catch up, but its votes do not count until the group has re-added it.
 struct PeerHandshakes {
-  private var seen: [NodeID: (incarnation: UInt64, since: UInt64, bootNumber: UInt32)] = [:]
+  private var seen = NodeTable<(incarnation: UInt64, since: UInt64, bootNumber: UInt32)>()
   private var compatibilities: [NodeID: Compatibility] = [:]
 
   /// A peer must show a new folder for this long, in nanoseconds. That rules out two nodes that

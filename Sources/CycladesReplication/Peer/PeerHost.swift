@@ -6,6 +6,10 @@ import Logging
 protocol PeerHost: AnyObject {
   var reactor: Reactor { get }
   var logger: Logger { get }
+  var node: NodeID { get }
+  var cluster: UInt64 { get }
+  /// Whether this node sends bundles and announces that it reads them.
+  var usesBundles: Bool { get }
   /// How many entries were decided in groups while this node led them.
   var decisions: UInt64 { get }
   /// Sends this node's hello, the first frame in each direction of a connection. To a refused peer

@@ -16,7 +16,9 @@ final class PeerLink: Endpoint {
   /// Consecutive connections that reached the wrong reactor of the peer.
   private var mismatches = 0
   private var connection: ConnectionID?
-  private(set) var isReady = false
+  /// Set while the connection is up and its handshake complete.
+  private(set) var output: PeerOutput?
+  var isReady: Bool { output != nil }
   /// Why the last handshake was refused, and when; `nil` once one has succeeded.
   private(set) var lastRefusal: (refusal: PeerRefusal, at: Instant)?
   /// Why the last connection ended, and when.
@@ -32,9 +34,6 @@ final class PeerLink: Endpoint {
   /// Consecutive connections that the peer accepted without sending a hello.
   private var failedHandshakes = 0
   private var isConnected = false
-  /// Delayed frames that are not in the send queue yet.
-  private var waiting: [Bytes] = []
-  private var waitingBytes = 0
   /// An upper bound on the gossip bytes in the send queue.
   private var gossipBytes = 0
   /// The send queue at the last `sampleDelay`, and the start of the delay that is not counted yet.
@@ -42,19 +41,15 @@ final class PeerLink: Endpoint {
   /// Whether the delay timer runs. Frames delayed after an early flush share the same timer.
   private var isTimed = false
 
-  /// The delay of a frame, how often it is extended while entries are decided without this peer,
-  /// and the most bytes that may be delayed.
+  /// The delay of a frame, and how often it is extended while entries are decided without this peer.
   private static let wait = Duration.milliseconds(2)
   private static let waitsMax = 4
-  private static let waitingBytesMax = 512 << 10
   /// The first redial after a stable connection is quick, to detect a dead process.
   private static let probeDelay = Duration.milliseconds(1)
   private static let delayMin = Duration.milliseconds(20)
   private static let delayMax = Duration.milliseconds(500)
   /// After this long without a connection, the peer's other addresses are tried too.
   private static let searchDelay = Duration.seconds(1)
-  /// Messages are dropped beyond this many queued bytes; the protocol resends the important ones.
-  private static let queueMax = 256 << 20
   /// A shorter send queue does not delay heartbeats noticeably.
   private static let backlogMin = 256 << 10
   /// Gossip is dropped beyond this many queued bytes of it, because it would arrive stale.
@@ -101,23 +96,11 @@ final class PeerLink: Endpoint {
     return 0
   }
 
-  /// Sends a sealed frame without copying it.
-  func send(_ frame: Bytes) {
-    if let connection = open() { host.reactor.send(connection, frame) }
-  }
-
-  /// Copies a header and a body straight into the send queue.
-  func send(_ header: inout WireHeader, _ body: RawSpan) {
-    if let connection = open() { host.reactor.send(connection, &header, body) }
-  }
-
-  /// Sends a sealed frame with the next urgent one, or after a short delay.
-  func sendSoon(_ frame: Bytes) {
-    if !isReady { return }
+  /// Sends an entry's frame with the next urgent message, or after a short delay.
+  func sendSoon(entry frame: ByteSlice) {
+    guard let output else { return }
     if !isTimed { wait(times: PeerLink.waitsMax) }
-    waiting.append(frame)
-    waitingBytes += frame.byteCount
-    if waitingBytes > PeerLink.waitingBytesMax { _ = open() }
+    output.delay(entry: frame)
   }
 
   /// Each wake-up costs the peer a log write, so the delay is extended while entries are being
@@ -127,23 +110,9 @@ final class PeerLink: Endpoint {
     host.reactor.schedule(after: PeerLink.wait) { [weak self, before = host.decisions] in
       guard let self else { return }
       isTimed = false
-      if waiting.isEmpty { return }
-      if times > 1, host.decisions > before { wait(times: times - 1) } else { _ = open() }
+      guard let output, output.hasDelayed else { return }
+      if times > 1, host.decisions > before { wait(times: times - 1) } else { output.sendDelayed() }
     }
-  }
-
-  /// Queues the delayed frames and returns the connection; `nil` if it is down or its queue is
-  /// full.
-  private func open() -> ConnectionID? {
-    defer {
-      waiting.removeAll(keepingCapacity: true)
-      waitingBytes = 0
-    }
-    guard isReady, let connection, host.reactor.queuedBytes(connection) < PeerLink.queueMax else {
-      return nil
-    }
-    for frame in waiting { host.reactor.send(connection, frame) }
-    return connection
   }
 
   /// Closes the connection, so that the peer is validated again on a new one.
@@ -154,7 +123,8 @@ final class PeerLink: Endpoint {
   /// Closes the connection for good, after sending what is queued if `flush` is set.
   func stop(flush: Bool) {
     isStopped = true
-    isReady = false
+    if flush { output?.flush() }
+    output = nil
     if let connection { host.reactor.close(connection, flush: flush) }
   }
 
@@ -168,7 +138,12 @@ final class PeerLink: Endpoint {
   }
 
   func received(_ connection: ConnectionID, frame: Bytes) {
-    guard !isReady else { return }  // Peers say only hello on a connection that was dialled.
+    if let output {
+      // After its hello, a peer only announces bundles on a connection that was dialled.
+      let header = try? WireHeader(verifying: frame.span, cluster: host.cluster)
+      if header?.kind == .bundle { output.usesBundles = host.usesBundles }
+      return
+    }
     switch host.acceptHello(frame) {
     case .success where isStopped: return  // It listens somewhere else now.
     case .success(let identity) where identity.node == peer:
@@ -180,7 +155,7 @@ final class PeerLink: Endpoint {
       mismatches = 0
       failedHandshakes = 0
       lastRefusal = nil
-      isReady = true
+      output = PeerOutput(connection, host: host)
       isPresumedAlive = true
       readyAt = host.reactor.now
       refusals = LogRateLimiter()
@@ -209,7 +184,7 @@ final class PeerLink: Endpoint {
     self.connection = nil
     lastClose = (reason, host.reactor.now)
     if isReady {
-      isReady = false
+      output = nil
       host.logger.debug("peer disconnected", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
       host.lost(peer)
       if host.reactor.now - readyAt > .seconds(1) {

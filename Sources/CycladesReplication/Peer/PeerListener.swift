@@ -77,6 +77,7 @@ final class PeerListener: Endpoint {
     case .success(let peer):
       peers[connection] = peer
       host.sendHello(connection, refusing: nil)
+      if host.usesBundles { announceBundles(connection) }
     case .failure(let refusal):
       if refusal.prober == nil, refusals.shouldLog(refusal.reason, now: host.reactor.now) {
         host.logger.warning(
@@ -90,6 +91,13 @@ final class PeerListener: Endpoint {
       host.sendHello(connection, refusing: refusal)
       host.reactor.close(connection, flush: true)
     }
+  }
+
+  /// An empty bundle after the hello says that this connection may carry bundles. Releases without
+  /// them ignore all that follows the hello.
+  private func announceBundles(_ connection: ConnectionID) {
+    var header = WireHeader(kind: .bundle, cluster: host.cluster, group: 0, sender: host.node)
+    host.reactor.send(connection, &header, RawSpan())
   }
 
   /// Ignores a connection's frames and closes it after a delay. The peer may then reconnect;

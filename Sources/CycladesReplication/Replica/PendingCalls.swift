@@ -98,7 +98,7 @@ package final class PendingCalls: TurnObserver {
     guard let replica = host.member(Int(call.group)) else {
       return refuse("this replica is not a member of the group")
     }
-    if replica.core.isOutvoted { return refuse("this replica has diverged and is being rebuilt") }
+    if replica.isOutvoted { return refuse("this replica has diverged and is being rebuilt") }
     if let view = replica.app?.view { return complete(read: context, .success(view)) }
     let reply = replica.readStale(query)
     table.value.complete(context, .success(.shared(reply, reply.indices)))

@@ -41,7 +41,7 @@ enum Applier {
     // A truncated body ends here identically on every replica, because its bytes are decided.
     while let request = RequestHeader(body.extracting(offset..<body.byteCount)) {
       var verdict = sessions.admit(request, slot: context.slot)
-      if verdict == .apply {
+      if case .apply = verdict {
         reply.removeAll()
         let start = offset + RequestHeader.byteCount
         let commands = body.extracting(start..<(offset + Int(request.size)))
@@ -49,10 +49,9 @@ enum Applier {
         _ = SizedItems.forEach(commands) { command in
           sized(&reply) { machine.apply(command, context, reply: &$0) }
         }
-        sessions.record(request, replies: reply.bytes)
+        verdict = .replay(sessions.record(request, replies: reply.bytes))
         chain = WireHeader.checksum(ofBody: reply.bytes.rawSpan, cluster: chain).low
         if reply.restartsDigest { (chain, reply.restartsDigest) = (0, false) }
-        verdict = .replay(reply.bytes)
       }
       report(request, verdict)
       offset += Int(request.size)

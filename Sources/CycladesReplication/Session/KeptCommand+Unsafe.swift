@@ -37,9 +37,9 @@ package struct KeptCommand {
   /// Builds a request frame with this command as its only item, after `prefix` bytes for headers.
   func makeFrame(
     prefix: Int, pool: BufferPool
-  ) throws(TransportError) -> (frame: Bytes, copiedBytes: Int) {
+  ) throws(TransportError) -> (frame: ByteSlice, copiedBytes: Int) {
     let before = prefix + MemoryLayout<UInt32>.size + head.count
-    if let frame = body.widened(before, tail.count) {
+    if let frame = body.widened(before, tail.count).map(ByteSlice.init) {
       let start = unsafe frame.exclusiveStart
       unsafe (start + prefix).storeBytes(of: UInt32(byteCount).littleEndian, as: UInt32.self)
       unsafe copy(head, to: start + (before - head.count))
@@ -53,7 +53,7 @@ package struct KeptCommand {
     buffer.append(head)
     buffer.append(body.span)
     buffer.append(tail)
-    return (buffer.freeze(), byteCount)
+    return (ByteSlice(buffer.freeze()), byteCount)
   }
 
   private func copy(_ bytes: [UInt8], to target: UnsafeMutableRawPointer) {

@@ -4,11 +4,11 @@ import CycladesTransport
 // The requests that a `RequestForwarder` sends to a group's leader.
 
 /// A batch of commands, or a single large one, that is not decided yet.
-final class WriteRequest {
+struct WriteRequest {
   /// `kept` and `nothing` become a frame when the request is sent.
   private enum Form {
-    case frame(Bytes)
-    case kept(KeptCommand)
+    case frame(ByteSlice)
+    indirect case kept(KeptCommand)
     case nothing
   }
 
@@ -18,7 +18,7 @@ final class WriteRequest {
   private(set) var count: Int
   /// This request's share of `HostLimits.requestsInFlightMax`, in sixteenths.
   let weight: Int
-  let contexts: [RequestContext]
+  var contexts: [RequestContext]
   var timer: RequestTimer
   var sequence: UInt64 = 0
   /// Its replies are sent before the rest of its entry is applied; see `AdaptiveBatching`.
@@ -29,12 +29,10 @@ final class WriteRequest {
   /// See `withdraw`.
   private(set) var isWithdrawn = false
 
-  init(
-    _ frame: Bytes, _ count: Int, _ contexts: [RequestContext], submittedAt: UInt64
-  ) {
+  init(_ frame: ByteSlice, _ contexts: [RequestContext], submittedAt: UInt64) {
     form = .frame(frame)
     pendingBytes = frame.byteCount - RequestForwarder.prefix
-    self.count = count
+    count = contexts.count
     weight = 16
     self.contexts = contexts
     timer = RequestTimer(submittedAt: submittedAt)
@@ -53,7 +51,7 @@ final class WriteRequest {
   ///
   /// The original may still arrive. Replicas apply only the first request decided for each number,
   /// and the response shows which one that was.
-  func withdraw() {
+  mutating func withdraw() {
     form = .nothing
     (pendingBytes, count) = (0, 0)
     (wasSent, sentTo) = (false, .nowhere)
@@ -61,7 +59,7 @@ final class WriteRequest {
   }
 
   /// Builds the frame if necessary. Returns the bytes copied, or `nil` if memory is short.
-  func build(_ pool: BufferPool) -> Int? {
+  mutating func build(_ pool: BufferPool) -> Int? {
     do {
       switch form {
       case .frame: return 0
@@ -72,7 +70,7 @@ final class WriteRequest {
       case .nothing:
         var buffer = try Buffer(minimumCapacity: RequestForwarder.prefix, sparingReserveOf: pool)
         buffer.appendZeros(RequestForwarder.prefix)
-        form = .frame(buffer.freeze())
+        form = .frame(ByteSlice(buffer.freeze()))
         return 0
       }
     } catch {
@@ -80,29 +78,29 @@ final class WriteRequest {
     }
   }
 
-  func noteSent(_ route: Route, at time: UInt64) {
+  mutating func noteSent(_ route: Route, at time: UInt64) {
     (wasSent, sentTo) = (true, route)
     timer.noteSent(at: time)
   }
 
   /// Marks the request for resending.
-  func noteLost() { sentTo = .nowhere }
+  mutating func noteLost() { sentTo = .nowhere }
 
   /// 128 bytes for a frame header, then the request header and its commands.
-  var frame: Bytes {
+  var frame: ByteSlice {
     guard case .frame(let frame) = form else { preconditionFailure("a request that was not built") }
     return frame
   }
 
   /// The request as it is logged.
-  var body: Bytes { frame.slice(WireHeader.byteCount..<frame.byteCount) }
+  var body: ByteSlice { frame.dropFirst(WireHeader.byteCount) }
 }
 
 /// A batch of queries that is not answered yet.
-final class ReadRequest {
+struct ReadRequest {
   /// 128 bytes for a frame header, then the queries.
-  let frame: Bytes
-  let contexts: [RequestContext]
+  let frame: ByteSlice
+  var contexts: [RequestContext]
   var timer: RequestTimer
   let id: UInt64
   /// Whether this is a follower read, answered by this node's own replica.
@@ -111,7 +109,7 @@ final class ReadRequest {
   private(set) var sentTo: Route = .nowhere
 
   init(
-    _ frame: Bytes, _ contexts: [RequestContext], id: UInt64, isHere: Bool, submittedAt: UInt64
+    _ frame: ByteSlice, _ contexts: [RequestContext], id: UInt64, isHere: Bool, submittedAt: UInt64
   ) {
     self.frame = frame
     self.contexts = contexts
@@ -121,16 +119,16 @@ final class ReadRequest {
   }
 
   /// The queries.
-  var body: Bytes { frame.slice(WireHeader.byteCount..<frame.byteCount) }
+  var body: ByteSlice { frame.dropFirst(WireHeader.byteCount) }
 
   /// This request's share of the forwarder's `pendingBytes`.
   var pendingBytes: Int { frame.byteCount - WireHeader.byteCount }
 
-  func noteSent(_ route: Route, at time: UInt64) {
+  mutating func noteSent(_ route: Route, at time: UInt64) {
     (wasSent, sentTo) = (true, route)
     timer.noteSent(at: time)
   }
 
   /// Marks the request for resending.
-  func noteLost() { sentTo = .nowhere }
+  mutating func noteLost() { sentTo = .nowhere }
 }

@@ -61,64 +61,54 @@ struct RequestHeader: Equatable {
 }
 
 /// Collects items after room for a frame header (and, for writes, a request header), copying each
-/// once. It leaves the pool's reserve alone, so submitters run out of memory before the log does.
+/// once.
 struct RequestBuilder: ~Copyable {
   /// Calls `append` once and returns its result. It keeps pointers out of the code in between.
   typealias ItemEncoder = (inout RequestBuilder) throws(TransportError) -> Int
 
-  /// Where the items start in the frame.
-  let start: Int
   /// The number of items.
   private(set) var count = 0
-  /// Bytes copied so far: each item once, and all of them again when the buffer grows.
+  /// The size so far, headers included.
+  private(set) var byteCount: Int
+  /// Bytes copied so far: each item once, and all of them again when the room grows.
   private(set) var copiedBytes = 0
-  private var buffer: Buffer
-  private let pool: BufferPool
+  private var room: ByteSlice
+  private let arena: FrameArena
 
   /// - Parameters:
   ///   - prefix: Bytes left free before the first item, for headers.
   ///   - capacity: The expected size. Exceeding it only costs a copy.
-  init(prefix: Int, capacity: Int, pool: BufferPool) throws(TransportError) {
-    // This comes first: after a throw, Swift 6.2 releases an initialised `self.pool` twice.
-    buffer = try Buffer(minimumCapacity: max(4096, capacity), sparingReserveOf: pool)
-    start = prefix
-    self.pool = pool
-    buffer.appendZeros(prefix)
+  init(prefix: Int, capacity: Int, arena: FrameArena) throws(TransportError) {
+    // This comes first: after a throw, Swift 6.2 releases an initialised `self.arena` twice.
+    room = try arena.allocate(max(prefix, capacity))
+    byteCount = prefix
+    self.arena = arena
   }
-
-  /// The size so far, headers included.
-  var byteCount: Int { buffer.byteCount }
 
   /// Appends an item of `size` bytes that `encode` fills in; returns the size so far.
   mutating func append(
     _ size: Int, _ encode: (UnsafeMutableRawPointer) -> Void
   ) throws(TransportError) -> Int {
-    if buffer.freeCapacity < size + 4 {
-      var larger = try Buffer(
-        minimumCapacity: max(2 * buffer.capacity, buffer.byteCount + size + 4),
-        sparingReserveOf: pool)
-      larger.append(buffer.span)
-      copiedBytes += buffer.byteCount
-      buffer = larger
-    }
-    unsafe buffer.appendUnsafe(atMost: 4 + size) { target in
-      unsafe target.storeBytes(of: UInt32(size).littleEndian, as: UInt32.self)
-      unsafe encode(target + 4)
-      return 4 + size
-    }
+    precondition(size >= 0)
+    let end = byteCount + 4 + size
+    if end > room.byteCount { try grow(to: end) }
+    let target = unsafe room.exclusiveStart + byteCount
+    unsafe target.storeBytes(of: UInt32(size).littleEndian, as: UInt32.self)
+    unsafe encode(target + 4)
+    byteCount = end
     count += 1
     copiedBytes += size
-    return buffer.byteCount
+    return end
   }
 
-  /// Returns the frame. A write request's `header` goes after the room for the frame header.
-  consuming func finish(_ header: RequestHeader? = nil) -> Bytes {
-    if let header {
-      precondition(start >= WireHeader.byteCount + RequestHeader.byteCount)
-      unsafe buffer.withUnsafeMutableBytes {
-        unsafe header.store($0.baseAddress! + WireHeader.byteCount)
-      }
-    }
-    return buffer.freeze()
+  private mutating func grow(to capacity: Int) throws(TransportError) {
+    let old = room
+    room = try arena.allocate(max(2 * old.byteCount, capacity))
+    if count == 0 { return }
+    room.write(old.span.extracting(0..<byteCount), at: 0)
+    copiedBytes += byteCount
   }
+
+  /// The frame, whose headers are yet to be written.
+  var frame: ByteSlice { room.slice(0..<byteCount) }
 }

@@ -14,7 +14,7 @@ enum Route: Equatable {
 
 /// What a `RequestForwarder` needs of its host.
 protocol ForwarderHost: AnyObject {
-  var pool: BufferPool { get }
+  var arena: FrameArena { get }
   /// Monotonic time, in nanoseconds.
   var now: UInt64 { get }
   /// A random number that is not 0.
@@ -28,7 +28,8 @@ protocol ForwarderHost: AnyObject {
   func readHere(_ query: ReadRequest, group: Int) -> Bool
   /// See `Paxos.confirmedBallot`.
   func confirmedBallot(of group: Int) -> Ballot
-  func send(_ frame: Bytes, to peer: NodeID)
+  /// `nil` while the peer is not connected.
+  func output(to peer: NodeID) -> PeerOutput?
   func header(_ kind: WireHeader.Kind, group: Int, bodyByteCount: Int) -> WireHeader
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan)
   /// Completes commands as done, with one `{ u32 size, bytes }` reply per context.
@@ -57,7 +58,7 @@ protocol ForwarderHost: AnyObject {
 final class RequestForwarder {
   private unowned let host: any ForwarderHost
   /// The host's, kept here because each use of an unowned reference costs atomic operations.
-  private let pool: BufferPool
+  private let arena: FrameArena
   private let group: Int
   private let node: NodeID
   private let limits: HostLimits
@@ -100,7 +101,7 @@ final class RequestForwarder {
     self.node = node
     self.limits = limits
     self.host = host
-    pool = host.pool
+    arena = host.arena
     session = host.randomID()
     nextReadID = host.randomID()
   }
@@ -157,7 +158,7 @@ final class RequestForwarder {
   ) -> Refusal? {
     if let refusal = refusal(ofByteCount: size) { return refusal }
     do {
-      let byteCount = try open.value.append(context, encode, pool: pool)
+      let byteCount = try open.value.append(context, encode, arena: arena)
       pendingBytes += size + 4
       if byteCount >= limits.requestBytesTarget { seal() }
       return nil
@@ -175,29 +176,23 @@ final class RequestForwarder {
   func sealFirstBatch() {
     if openWrites.value.isEmpty { return }
     sealWrites()
-    waiting.last?.isFirstBatch = true
+    waiting[waiting.count - 1].isFirstBatch = true
   }
 
   private func sealWrites() {
-    let contexts = openWrites.value.contexts
-    let builder = openWrites.value.take(limits)
-    let count = builder.count
-    let size = builder.byteCount - WireHeader.byteCount
-    host.copied(builder.copiedBytes)
-    let header = RequestHeader(
-      size: size, count: count, session: session, sequence: 1, floor: 1, origin: node.rawValue)
-    let frame = builder.finish(header)
-    waiting.append(WriteRequest(frame, count, contexts, submittedAt: host.now))
+    let host = host
+    let batch = openWrites.value.take(limits)
+    host.copied(batch.copiedBytes)
+    waiting.append(WriteRequest(batch.frame, batch.contexts, submittedAt: host.now))
     recheckAt = 0
   }
 
   private func sealReads() {
-    let contexts = openReads.value.contexts
-    let builder = openReads.value.take(limits)
-    append(builder.finish(), contexts, isHere: readsHere)
+    let batch = openReads.value.take(limits)
+    append(batch.frame, batch.contexts, isHere: readsHere)
   }
 
-  private func append(_ frame: Bytes, _ contexts: [RequestContext], isHere: Bool) {
+  private func append(_ frame: ByteSlice, _ contexts: [RequestContext], isHere: Bool) {
     let read = ReadRequest(frame, contexts, id: nextReadID, isHere: isHere, submittedAt: host.now)
     reads.append(read)
     nextReadID &+= 1
@@ -208,53 +203,62 @@ final class RequestForwarder {
   ///
   /// - Parameter isBatching: Whether to hold commands back for a larger group commit. Queries are
   ///   never held for that.
-  func dispatch(isBatching: Bool = false) {
+  func dispatch(isBatching: Bool, now: UInt64) {
     let hasWrites = !isBatching && !openWrites.value.isEmpty
     let hasReads = !openReads.value.isEmpty
-    if !hasWrites, !hasReads, host.now < recheckAt { return }
+    if !hasWrites, !hasReads, now < recheckAt { return }
     if hasWrites { sealWrites() }
     if hasReads { sealReads() }
+    if waiting.isEmpty, inFlight.isEmpty, reads.isEmpty {
+      recheckAt = .max
+      return
+    }
     recheckAt = 0
     let route = host.route(to: group)
-    if route == .nowhere || host.now < backoffUntil { return }
-    guard resend(route) else { return }
-    var weight = inFlight.reduce(0) { $0 + $1.weight }
-    while !isBatching && !waiting.isEmpty && weight < 16 * limits.requestsInFlightMax {
-      let request = waiting[0]
+    if route == .nowhere || now < backoffUntil { return }
+    guard resend(route, now: now) else { return }
+    var weight = inFlight.indices.reduce(0) { $0 + inFlight[$1].weight }
+    while !isBatching, weight < 16 * limits.requestsInFlightMax, var request = waiting.popFirst() {
       weight += request.weight
       request.sequence = nextSequence
-      guard transmit(request, to: route) else { return }
+      guard transmit(&request, to: route, now: now) else { return waiting.prepend(request) }
       nextSequence += 1
-      waiting.removeFirst()
       inFlight.append(request)
     }
     // Requests are withdrawn in the order they were sent, so checking the first is enough.
-    if inFlight.first?.isWithdrawn == true { return }
+    if !inFlight.isEmpty, inFlight[0].isWithdrawn { return }
     let resendAfter = RequestForwarder.resendAfter(pendingBytes)
-    for read in reads {
+    for index in reads.indices {
+      let read = reads[index]
       let destination = read.isHere ? .here : route
-      guard read.sentTo != destination || read.timer.sinceSent(host.now) > resendAfter else {
-        continue
+      guard read.sentTo != destination || read.timer.sinceSent(now) > resendAfter else { continue }
+      if transmit(read, to: destination) {
+        reads[index].noteSent(destination, at: now)
+      } else if !read.isHere {
+        return
       }
-      guard transmit(read, to: destination) || read.isHere else { return }
     }
-    if waiting.isEmpty { recheckAt = host.now &+ RequestForwarder.recheckInterval }
+    if waiting.isEmpty { recheckAt = now &+ RequestForwarder.recheckInterval }
   }
 
   /// Resends everything in flight, in order, if the leader changed or a reply is overdue; false if
   /// that failed.
-  private func resend(_ route: Route) -> Bool {
-    guard let first = inFlight.first else { return true }
-    let overdue = first.timer.sinceSent(host.now) > RequestForwarder.resendAfter(pendingBytes)
-    if !overdue && inFlight.allSatisfy({ $0.sentTo == route }) { return true }
-    return inFlight.allSatisfy { transmit($0, to: route) }
+  private func resend(_ route: Route, now: UInt64) -> Bool {
+    if inFlight.isEmpty { return true }
+    let overdue = inFlight[0].timer.sinceSent(now) > RequestForwarder.resendAfter(pendingBytes)
+    if !overdue && inFlight.indices.allSatisfy({ inFlight[$0].sentTo == route }) { return true }
+    return inFlight.indices.allSatisfy { index in
+      var request = inFlight[index]
+      defer { inFlight[index] = request }
+      return transmit(&request, to: route, now: now)
+    }
   }
 
-  private func transmit(_ request: WriteRequest, to route: Route) -> Bool {
+  private func transmit(_ request: inout WriteRequest, to route: Route, now: UInt64) -> Bool {
     if !request.wasSent {
-      guard let copiedBytes = request.build(pool) else { return false }
-      host.copied(copiedBytes)
-      let floor = inFlight.first?.sequence ?? request.sequence
+      guard let copiedBytes = request.build(arena.pool) else { return false }
+      if copiedBytes > 0 { host.copied(copiedBytes) }
+      let floor = inFlight.isEmpty ? request.sequence : inFlight[0].sequence
       request.frame.stamp(
         RequestHeader(
           size: request.frame.byteCount - WireHeader.byteCount, count: request.count,
@@ -271,33 +275,26 @@ final class RequestForwarder {
       else { return false }
     case .nowhere: return false
     }
-    request.noteSent(route, at: host.now)
+    request.noteSent(route, at: now)
     return true
   }
 
   private func transmit(_ read: ReadRequest, to route: Route) -> Bool {
     switch route {
-    case .here:
-      guard read.isHere ? host.readHere(read, group: group) : host.lead(read, group: group)
-      else { return false }
+    case .here: read.isHere ? host.readHere(read, group: group) : host.lead(read, group: group)
     case .peer(let peer):
-      guard forward(read.frame, .query, read.contexts.count, read.id, copy: read.wasSent, to: peer)
-      else {
-        return false
-      }
-    case .nowhere: return false
+      forward(read.frame, .query, read.contexts.count, read.id, copy: read.wasSent, to: peer)
+    case .nowhere: false
     }
-    read.noteSent(route, at: host.now)
-    return true
   }
 
   private func forward(
-    _ frame: Bytes, _ kind: WireHeader.Kind, _ count: Int, _ token: UInt64, copy: Bool,
+    _ frame: ByteSlice, _ kind: WireHeader.Kind, _ count: Int, _ token: UInt64, copy: Bool,
     to peer: NodeID
   ) -> Bool {
-    guard let frame = copy ? try? Bytes(copying: frame.span, in: pool) : frame else {
-      return false
-    }
+    guard let frame = copy ? try? ByteSlice(Bytes(copying: frame.span, in: arena.pool)) : frame
+    else { return false }
+    let host = host
     var header = host.header(
       kind, group: group, bodyByteCount: frame.byteCount - WireHeader.byteCount)
     header.count = UInt32(count)
@@ -306,8 +303,7 @@ final class RequestForwarder {
       header.flags = Frames.acceptsPartialReply
       header.ballot = host.confirmedBallot(of: group)
     }
-    frame.seal(&header)
-    host.send(frame, to: peer)
+    host.output(to: peer)?.send(&header, unsealed: frame)
     return true
   }
 }
@@ -318,9 +314,9 @@ extension RequestForwarder {
   /// Completes a write request with its replies. A duplicate response is ignored.
   func complete(session: UInt64, sequence: UInt64, replies: RawSpan) {
     guard session == self.session,
-      let position = inFlight.firstIndex(where: { $0.sequence == sequence })
+      let position = inFlight.indices.first(where: { inFlight[$0].sequence == sequence })
     else { return }
-    let request = inFlight.remove(at: position)
+    var request = inFlight.remove(at: position)
     pendingBytes -= request.pendingBytes
     if request.isWithdrawn {
       completeLate(request, replies)
@@ -329,6 +325,7 @@ extension RequestForwarder {
     } else {
       complete(request.contexts, replies)
       if request.isFirstBatch { host.sendNow() }
+      openWrites.value.recycle(&request.contexts)
     }
   }
 
@@ -348,10 +345,13 @@ extension RequestForwarder {
   /// Completes a read request with its replies, or a prefix of it if the replies were too long.
   func complete(read id: UInt64, replies: RawSpan) {
     guard let position = reads.firstIndex(where: { $0.id == id }) else { return }
-    let read = reads.remove(at: position)
+    var read = reads.remove(at: position)
     pendingBytes -= read.pendingBytes
     let count = SizedItems.count(replies) ?? 0
-    guard count > 0, count < read.contexts.count else { return complete(read.contexts, replies) }
+    guard count > 0, count < read.contexts.count else {
+      complete(read.contexts, replies)
+      return openReads.value.recycle(&read.contexts)
+    }
     resubmit(read, from: count)
     complete(Array(read.contexts[..<count]), replies)
   }
@@ -359,11 +359,11 @@ extension RequestForwarder {
   /// Resubmits the queries of a read request from index `first` on.
   private func resubmit(_ read: ReadRequest, from first: Int) {
     let contexts = Array(read.contexts[first...])
-    let rest = read.body.slice(
-      SizedItems.offset(of: first, in: read.body.span)..<read.body.byteCount)
+    let body = read.body
+    let rest = body.dropFirst(SizedItems.offset(of: first, in: body.span))
     guard
       var buffer = try? Buffer(
-        minimumCapacity: WireHeader.byteCount + rest.byteCount, sparingReserveOf: pool)
+        minimumCapacity: WireHeader.byteCount + rest.byteCount, sparingReserveOf: arena.pool)
     else {
       for context in contexts { host.complete(context, .notDone(.overloaded), RawSpan()) }
       return
@@ -371,7 +371,7 @@ extension RequestForwarder {
     buffer.appendZeros(WireHeader.byteCount)
     buffer.append(rest.span)
     pendingBytes += rest.byteCount
-    append(buffer.freeze(), contexts, isHere: read.isHere)
+    append(ByteSlice(buffer.freeze()), contexts, isHere: read.isHere)
     host.scheduleIteration()
   }
 
@@ -388,8 +388,8 @@ extension RequestForwarder {
   func retryLater() {
     recheckAt = 0
     backoffUntil = host.now &+ RequestForwarder.backoff
-    for request in inFlight { request.noteLost() }
-    for read in reads { read.noteLost() }
+    for index in inFlight.indices { inFlight[index].noteLost() }
+    for index in reads.indices { reads[index].noteLost() }
   }
 
   /// Whether the oldest request to a peer has waited for half its retransmission timeout.
@@ -416,7 +416,7 @@ extension RequestForwarder {
     self.session = host.randomID()
     nextSequence = 1
     for request in lost {
-      withdraw(request)
+      completeAsUnknown(request)
       completeLate(request, RawSpan())
     }
   }
@@ -424,21 +424,31 @@ extension RequestForwarder {
   /// Marks the requests sent to a peer for resending, because the connection to it was lost.
   func lost(_ peer: NodeID) {
     recheckAt = 0
-    for request in inFlight where request.sentTo == .peer(peer) { request.noteLost() }
-    for read in reads where read.sentTo == .peer(peer) { read.noteLost() }
+    for index in inFlight.indices where inFlight[index].sentTo == .peer(peer) {
+      inFlight[index].noteLost()
+    }
+    for index in reads.indices where reads[index].sentTo == .peer(peer) { reads[index].noteLost() }
   }
 
   /// Excludes a stall from the timeouts. A long query would otherwise be resent, and run again.
   func discountStall(lasting duration: UInt64) {
-    for request in inFlight + waiting { request.timer.discount(duration, now: host.now) }
-    for read in reads { read.timer.discount(duration, now: host.now) }
+    let now = host.now
+    for index in inFlight.indices { inFlight[index].timer.discount(duration, now: now) }
+    for index in waiting.indices { waiting[index].timer.discount(duration, now: now) }
+    for index in reads.indices { reads[index].timer.discount(duration, now: now) }
   }
 
   /// Completes the requests that have timed out.
-  func timeOutRequests() {
-    let now = host.now
+  func timeOutRequests(now: UInt64) {
     let timeout = limits.timeoutNanoseconds
-    for request in inFlight where request.timer.sinceSubmitted(now) > timeout { withdraw(request) }
+    // A completion may stop the host, which empties the list.
+    for index in inFlight.indices
+    where index < inFlight.count && inFlight[index].timer.sinceSubmitted(now) > timeout {
+      let request = inFlight[index]
+      if request.isWithdrawn { continue }
+      inFlight[index].withdraw()
+      completeAsUnknown(request)
+    }
     while let request = waiting.first, request.timer.sinceSubmitted(now) > timeout {
       waiting.removeFirst()
       pendingBytes -= request.pendingBytes
@@ -453,10 +463,9 @@ extension RequestForwarder {
     }
   }
 
-  private func withdraw(_ request: WriteRequest) {
+  private func completeAsUnknown(_ request: WriteRequest) {
     if request.isWithdrawn { return }
     pendingBytes -= request.pendingBytes
-    request.withdraw()
     recheckAt = 0
     for context in request.contexts { host.complete(context, .unknown, RawSpan()) }
   }
@@ -469,7 +478,7 @@ extension RequestForwarder {
     inFlight = []
     waiting = []
     reads = []
-    for request in sent { withdraw(request) }
+    for request in sent { completeAsUnknown(request) }
     pendingBytes = 0
     for request in unsent {
       for context in request.contexts { host.complete(context, .notDone(.stopping), RawSpan()) }

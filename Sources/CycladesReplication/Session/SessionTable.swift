@@ -30,7 +30,7 @@ struct SessionTable {
     var id: UInt64
     var next: UInt64
     var lastSlot: Slot
-    var replies: [(sequence: UInt64, bytes: [UInt8])] = []
+    var replies = CachedReplies()
   }
 
   private static let replyBytesMax = 4 << 20
@@ -55,7 +55,7 @@ struct SessionTable {
   mutating func admit(_ request: RequestHeader, slot: Slot) -> Verdict {
     let position = find(request.session, slot)
     sessions[position].lastSlot = slot
-    forgetReplies(of: position) { $0 < request.floor }
+    replyBytes -= sessions[position].replies.remove(below: request.floor)
     let next = sessions[position].next
     if request.sequence == next { return .apply }
     if request.sequence > next { return .early(expected: next) }
@@ -65,15 +65,18 @@ struct SessionTable {
     return .forgotten
   }
 
-  /// Caches the replies to a request that was admitted and applied.
-  mutating func record(_ request: RequestHeader, replies: [UInt8]) {
+  /// Caches the replies to a request that was admitted and applied. Returns equal bytes that the
+  /// caller may hold while it reuses the array of `replies`.
+  @discardableResult
+  mutating func record(_ request: RequestHeader, replies: [UInt8]) -> [UInt8] {
     guard let position = sessions.firstIndex(where: { $0.id == request.session }) else {
       preconditionFailure("a request was applied without a session")
     }
     precondition(sessions[position].next == request.sequence, "requests are applied in order")
     sessions[position].next += 1
     let kept = replies.count <= Self.replyBytesMax ? replies : []
-    sessions[position].replies.append((request.sequence, kept))
+    sessions[position].replies.append(kept, sequence: request.sequence)
+    let recorded = kept.isEmpty ? replies : sessions[position].replies.last!.bytes
     replyBytes += kept.count
     while replyBytes > allBytesMax {
       Coverage.mark(.nodeReplyEvicted)
@@ -81,19 +84,9 @@ struct SessionTable {
         sessions[index].replies.contains { !$0.bytes.isEmpty }
       }
       let oldest = holding.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
-      for index in sessions[oldest].replies.indices {
-        replyBytes -= sessions[oldest].replies[index].bytes.count
-        sessions[oldest].replies[index].bytes = []
-      }
+      replyBytes -= sessions[oldest].replies.dropBytes()
     }
-  }
-
-  private mutating func forgetReplies(of position: Int, where isUnneeded: (UInt64) -> Bool) {
-    sessions[position].replies.removeAll { reply in
-      guard isUnneeded(reply.sequence) else { return false }
-      replyBytes -= reply.bytes.count
-      return true
-    }
+    return recorded
   }
 
   private mutating func find(_ id: UInt64, _ slot: Slot) -> Int {
@@ -102,7 +95,7 @@ struct SessionTable {
       Coverage.mark(.nodeSessionEvicted)
       // Evict the least recently used. Insertion order, the same on all replicas, breaks ties.
       let oldest = sessions.indices.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
-      forgetReplies(of: oldest) { _ in true }
+      replyBytes -= sessions[oldest].replies.dropBytes()
       sessions.remove(at: oldest)
     }
     sessions.append(Session(id: id, next: 1, lastSlot: slot))
@@ -146,7 +139,7 @@ struct SessionTable {
         guard let sequence = input.read(UInt64.self), let size = input.read(UInt32.self),
           let bytes = input.read(byteCount: Int(size))
         else { return nil }
-        session.replies.append((sequence, bytes))
+        session.replies.append(bytes, sequence: sequence)
         replyBytes += bytes.count
       }
       sessions.append(session)

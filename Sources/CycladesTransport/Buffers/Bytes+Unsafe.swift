@@ -30,17 +30,6 @@ package import CCycladesBuffer
     try self.init(copying: RawSpan(_elements: bytes.span), in: pool)
   }
 
-  /// Concatenates slices into a new page-aligned block, which may exceed the pool's budget.
-  ///
-  /// - Complexity: O(*n*) for *n* bytes.
-  package convenience init(joining slices: [Bytes], owedBy pool: BufferPool) throws(TransportError)
-  {
-    var buffer = try Buffer(
-      minimumCapacity: slices.reduce(0) { $0 + $1.byteCount }, owedBy: pool)
-    for slice in slices { buffer.append(slice.span) }
-    unsafe self.init(adopting: buffer.takeSlice())
-  }
-
   deinit { unsafe cyc_block_release(cSlice.block) }
 
   /// The number of bytes.

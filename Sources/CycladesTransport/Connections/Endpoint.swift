@@ -108,3 +108,9 @@ protocol FrameViewer: AnyObject {
   /// One frame of a framed connection; the span is valid during the call.
   func received(_ connection: ConnectionID, frame: RawSpan)
 }
+
+/// Holds output back to coalesce it; see `Reactor.flushBeforeSubmitting`.
+package protocol BufferedSender: AnyObject {
+  /// Queues that output on its connection.
+  func flush()
+}

@@ -35,6 +35,7 @@ public final class Reactor {
   private var files = FileTable()
   private var timers: [(fire: () -> Void, dropped: (() -> Void)?)?] = []
   private var observers: [any TurnObserver] = []
+  private var unflushed: [any BufferedSender] = []
   /// Callbacks postponed to avoid re-entrancy.
   private var deferred: [() -> Void] = []
   private var refusedConnects: UInt64 = 0
@@ -115,7 +116,7 @@ public final class Reactor {
   }
 
   /// Whether there is work to run that no event will announce.
-  var hasWork: Bool { !deferred.isEmpty || !executor.isIdle }
+  var hasWork: Bool { !deferred.isEmpty || !executor.isIdle || !unflushed.isEmpty }
 
   func turn(park: Bool) throws(TransportError) {
     let events = try core.turn(park: park)
@@ -125,6 +126,7 @@ public final class Reactor {
     mailbox.drain(self)
     executor.runJobs()
     for observer in observers { observer.turnEnding() }
+    flushSenders()
     endpoints.releaseUnused()
   }
 
@@ -153,6 +155,7 @@ public final class Reactor {
     endpoints = EndpointTable()
     timers = []
     observers = []
+    unflushed = []
     deferred = []
     for body in dropped { body() }
     executor.abandon()
@@ -163,6 +166,7 @@ public final class Reactor {
   public func stop() {
     guard !isStopping else { return }
     isStopping = true
+    flushSenders()
     core.closeAll(flush: true)
   }
 
@@ -184,7 +188,18 @@ public final class Reactor {
 
   /// Submits the queued sends and writes before the iteration ends. Works only with io_uring and
   /// without TLS.
-  package func submit() { core.submit() }
+  package func submit() {
+    flushSenders()
+    core.submit()
+  }
+
+  /// Flushes a sender once, before the next sends are submitted. At the end of an iteration that is
+  /// after all observers, which may have more for it.
+  package func flushBeforeSubmitting(_ sender: any BufferedSender) { unflushed.append(sender) }
+
+  private func flushSenders() {
+    while let sender = unflushed.popLast() { sender.flush() }
+  }
 
   /// Whether the frame being delivered is the last input of this iteration.
   package var isAtLastFrame: Bool { lastFramed.map { !core.framesFollow($0) } ?? false }

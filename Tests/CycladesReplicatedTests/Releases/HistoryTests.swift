@@ -101,7 +101,9 @@ private func singleNode(in folder: String) -> ReplicatedConfiguration {
     for name in ["results", "initial-state"] {
       let file = URL(filePath: "\(folder)/\(name)")
       var bytes = try Data(contentsOf: file)
-      bytes[bytes.count - 20] ^= 1
+      // A process that dies leaves zeros after its results.
+      let end = try name == "results" ? #require(bytes.lastIndex { $0 != 0 }) : bytes.count
+      bytes[end - 20] ^= 1
       try bytes.dropLast(name == "results" ? 0 : 1).write(to: file)
     }
     #expect(try await seatsLeft(Seats<Lenient>(), isSharded: false) == 98)

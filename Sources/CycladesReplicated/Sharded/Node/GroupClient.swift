@@ -14,12 +14,14 @@ final class GroupClient {
   let settings: ShardSettings
   /// `nil` on a node with one reactor.
   let siblings: SiblingLink?
-  private var pending: [UInt64: Completion] = [:]
-  private var nextID: UInt64 = 0
+  private let pending = Guarded(CompletionSlots())
+  /// Kept for its capacity. A completion that keeps its reply makes the next one a copy.
+  private var reply = Reply()
   private let mapCoder = CommandCoder<ShardMap>()
 
   /// The `b` of this client's contexts, which tells them from those of `PendingCalls`.
   static let tag = UInt64.max
+  private static let reusedBytesMax = 1024
 
   init(_ host: ReplicaHost, _ settings: ShardSettings, siblings: SiblingLink?) {
     self.siblings = siblings
@@ -30,7 +32,7 @@ final class GroupClient {
   // MARK: Bytes
 
   func write(_ command: [UInt8], to group: UInt32, _ completion: @escaping Completion) {
-    if let siblings, !host.configuration.share.has(group) {
+    if let siblings, !siblings.share.has(group) {
       return siblings.forward(to: group, completion) { $0.write(command, to: group, $1) }
     }
     if let context = register(completion) { host.write(group, context, command.rawSpan) }
@@ -40,7 +42,7 @@ final class GroupClient {
   func ask(
     _ kind: GroupQuery, _ body: [UInt8] = [], of group: UInt32, _ completion: @escaping Completion
   ) {
-    if let siblings, !host.configuration.share.has(group) {
+    if let siblings, !siblings.share.has(group) {
       return siblings.forward(to: group, completion) { $0.ask(kind, body, of: group, $1) }
     }
     guard let context = register({ completion($0.flatMap(GroupQuery.answer)) }) else { return }
@@ -59,15 +61,19 @@ final class GroupClient {
       completion(.failure(.stopped(by: host.failure)))
       return nil
     }
-    nextID += 1
-    pending[nextID] = completion
-    return RequestContext(a: nextID, b: Self.tag)
+    return RequestContext(a: UInt64(pending.value.insert(completion)), b: Self.tag)
   }
 
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
-    guard let completion = pending.removeValue(forKey: context.a) else { return }
+    let completion = pending.value.remove(Int(context.a))
     switch outcome {
-    case .done: completion(.success([UInt8](copying: reply)))
+    case .done where reply.isEmpty || reply.byteCount > Self.reusedBytesMax:
+      completion(.success([UInt8](copying: reply)))
+    case .done:
+      self.reply.removeAll()
+      self.reply.append(reply)
+      let bytes = self.reply.bytes
+      completion(.success(bytes))
     case .notDone(let refusal):
       completion(.failure(ReplicationError(.notDone, "not executed: \(refusal.explanation)")))
     case .unknown:
@@ -126,6 +132,30 @@ final class GroupClient {
   func later(after delay: Duration = .zero, _ body: @escaping () -> Void) {
     if host.isStopping { return }
     host.reactor.schedule(after: delay) { [host] in if !host.isStopping { body() } }
+  }
+}
+
+/// The completions of pending requests, in slots that are reused.
+private struct CompletionSlots {
+  /// A closure that is itself an array's element is wrapped in another, which allocates.
+  private struct Held {
+    let completion: GroupClient.Completion
+  }
+
+  private var slots: [Held?] = []
+  private var free: [Int] = []
+
+  mutating func insert(_ completion: @escaping GroupClient.Completion) -> Int {
+    let index = free.popLast() ?? slots.count
+    if index == slots.count { slots.append(nil) }
+    slots[index] = Held(completion: completion)
+    return index
+  }
+
+  mutating func remove(_ index: Int) -> GroupClient.Completion {
+    guard let held = slots[index].take() else { preconditionFailure("a request completed twice") }
+    free.append(index)
+    return held.completion
   }
 }
 

@@ -11,6 +11,7 @@ import Logging
 /// run it unchanged. `Sharded` is its interface for tasks.
 final class ShardNode<State: ReplicatedState>: BatchDelegate {
   let host: ReplicaHost
+  let node: NodeID
   /// The commands and queries that come from tasks through a `CallQueue`.
   let calls: PendingCalls
   let client: GroupClient
@@ -24,6 +25,8 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   private var changes: [(change: NodeChange, isCancelled: () -> Bool)] = []
   private let logger: Logger
   private var isStopping = false
+  /// Holds a message between observers while it is sent; kept for its capacity.
+  private var notice = Reply()
   private let onFailure: (ReplicationError) -> Void
 
   /// Lets the machines reach the node, which is created after them.
@@ -64,6 +67,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
       }
       return QueryHandler(bytesMax: bytesMax, report: report).serving(machine)
     }
+    node = configuration.node
     self.replicas = replicas
     published = Array(repeating: (nil, nil), count: replicas.count)
     calls = PendingCalls(host)
@@ -195,7 +199,6 @@ extension ShardNode: ShardAccess {
   private static var observerMarker: UInt8 { 0xFF }
 
   var reactor: Reactor { host.reactor }
-  var node: NodeID { host.configuration.node }
 
   func leader(of shard: UInt32) -> NodeID? { host.leader(of: shard) }
   func knownLeader(of shard: UInt32) -> NodeID? { host.leader(ofReplica: shard) }
@@ -204,7 +207,7 @@ extension ShardNode: ShardAccess {
   var reachableNodes: [NodeID] { host.reachableNodes.sorted() }
 
   func machine(of shard: UInt32) -> TypedMachine<State>? {
-    host.machine(of: shard) as? TypedMachine<State>
+    host.appMachine(of: shard) as? TypedMachine<State>
   }
 
   func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion) {
@@ -216,7 +219,13 @@ extension ShardNode: ShardAccess {
   }
 
   func send(_ message: [UInt8], to node: NodeID) {
-    let notice = [Self.observerMarker] + message
-    host.notify(notice.rawSpan, to: node)
+    defer { notice.removeAll() }
+    notice.append(Self.observerMarker)
+    notice.append(contentsOf: message)
+    notify(node, of: notice.bytes)
+  }
+
+  private func notify(_ node: NodeID, of bytes: [UInt8]) {
+    host.notify(bytes.rawSpan, to: node)
   }
 }

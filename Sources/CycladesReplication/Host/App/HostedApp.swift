@@ -91,6 +91,11 @@ extension ReplicaHost {
       ClientGateway(reactor, cluster: cluster, groupCount: groupCount, handler: handler))
   }
 
+  /// `machine(of:)` for an app's group, as an object, which is much cheaper to cast.
+  package func appMachine(of group: UInt32) -> AnyObject? {
+    group < replicas.count ? replicas[Int(group)]?.app : nil
+  }
+
   /// The ballot under which this node leads a group.
   package func ballot(leading group: UInt32) -> Ballot? {
     isStopping ? nil : member(Int(group)).flatMap { $0.leads ? $0.core.ballot : nil }

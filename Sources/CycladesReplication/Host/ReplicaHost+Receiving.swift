@@ -1,0 +1,125 @@
+import CycladesPaxos
+import CycladesTransport
+import Logging
+
+// Dispatches the messages of peers, which are whole frames or the records of a bundle. A result of
+// false closes the connection.
+
+extension ReplicaHost {
+  func received(_ frame: Bytes, from peer: NodeID) -> Bool {
+    if isStopping || passOn(frame, from: peer) { return true }
+    guard let header = try? WireHeader(verifying: frame.span, cluster: cluster) else {
+      return refuseCorruptFrame(from: peer)
+    }
+    guard header.kind == .bundle else {
+      return received(header, in: frame, bodyAt: WireHeader.byteCount, from: sender(peer))
+    }
+    return usesBundles && received(bundle: header, frame, from: sender(peer))
+  }
+
+  private func refuseCorruptFrame(from peer: NodeID) -> Bool {
+    logger.warning(
+      "corrupt frame from a peer; closing the connection", metadata: ["peer": "\(peer)"])
+    return false
+  }
+
+  private func received(bundle: WireHeader, _ frame: Bytes, from sender: Sender) -> Bool {
+    defer { isInsideBundle = false }
+    let bytes = frame.span
+    var offset = WireHeader.byteCount
+    while offset < bytes.byteCount, !isStopping {
+      var record = bundle
+      guard let headerBytes = record.decodeRecord(bytes.extracting(droppingFirst: offset)) else {
+        return refuseCorruptFrame(from: sender.node)
+      }
+      let start = offset + headerBytes
+      offset = start + record.bodyByteCount
+      isInsideBundle = offset < bytes.byteCount
+      if passOn(record, body: bytes.extracting(start..<offset), from: sender) { continue }
+      guard received(record, in: frame, bodyAt: start, from: sender) else { return false }
+    }
+    return true
+  }
+
+  /// - Parameter frame: The message's own frame, or its bundle.
+  private func received(
+    _ header: WireHeader, in frame: Bytes, bodyAt start: Int, from sender: Sender
+  ) -> Bool {
+    let (peer, kind, group) = (sender.node, header.kind, Int(header.group))
+    let isKnown = group < replicas.count
+    guard isKnown || configuration.mayAddGroups else { return refuseCorruptFrame(from: peer) }
+    if peerDirectory.isForeign(peer), !Origin.isAllowedFromForeignNode(kind) { return true }
+    guard isKnown else {
+      if kind == .request || kind == .query {
+        complete(.notLeader(leader: nil), to: peer, group: group)
+      }
+      return true
+    }
+    let bytes = ByteSlice(frame)
+    let end = start + header.bodyByteCount
+    let body = bytes.slice(start..<end)
+    switch kind {
+    case .accept:
+      let entry = bytes.slice(start - WireHeader.byteCount..<end)
+      guard let payload = payloads.make(entry, header) else { return false }
+      deliver(.accept(header.entry(payload)), header, from: sender)
+    case .accepted: deliver(.accepted(header.ballot, through: header.slot), header, from: sender)
+    case .request: return receivedRequest(body, from: peer, group)
+    case .reply: complete(remote: header, body.span, group)
+    case .query: receivedQuery(header, body, from: sender, group)
+    case .notice: delegate?.noticed(body.span, from: peer)
+    case .hello: if case .failure = acceptHello(frame) { return false }
+    case .pulse: receivedHeartbeat(header, from: peer)
+    case .snapshotHead, .snapshotPart, .snapshotEnd, .snapshotOffer, .snapshotPull:
+      snapshots.received(header, frame, from: peer)
+    default:
+      guard let entries = Frames.entries(in: body, header, cluster: cluster),
+        let message = header.message(entries: entries)
+      else { return false }
+      deliver(message, header, from: sender)
+    }
+    return true
+  }
+
+  private func deliver(_ message: Message, _ header: WireHeader, from sender: Sender) {
+    let group = Int(header.group)
+    guard let replica = member(group) ?? join(group, header) else { return }
+    if mayCount(sender, replica) || isInquiry(header, of: sender.node, replica) {
+      replica.received(message, from: sender.node, incarnation: sender.incarnation)
+    } else {
+      catchUp(replica, by: message, from: sender.node)
+    }
+  }
+
+  /// Whether a non-member asks what was decided. That is allowed with any folder, because it is how
+  /// a removed node learns of its removal.
+  private func isInquiry(_ header: WireHeader, of peer: NodeID, _ replica: Group) -> Bool {
+    (header.kind == .canvass || header.kind == .fetch) && !replica.core.schedule.has(peer)
+  }
+
+  private func receivedQuery(
+    _ header: WireHeader, _ body: ByteSlice, from sender: Sender, _ group: Int
+  ) {
+    guard let replica = member(group), replica.leads else {
+      return complete(.notLeader(leader: knownLeader(of: group)), to: sender.node, group: group)
+    }
+    busy.insert(group)
+    let query = Queries.Query(
+      origin: sender.node, id: header.token, body: body,
+      acceptsPartialReply: header.flags == Frames.acceptsPartialReply)
+    replica.read(
+      query, confirming: mayCount(sender, replica) ? header.ballot : .zero,
+      incarnation: sender.incarnation)
+  }
+
+  private func receivedRequest(_ body: ByteSlice, from peer: NodeID, _ group: Int) -> Bool {
+    guard let request = RequestHeader(body.span), Int(request.size) == body.byteCount,
+      request.origin == peer.rawValue
+    else { return false }
+    busy.insert(group)
+    if member(group)?.lead(body, frame: nil) != true {
+      complete(.notLeader(leader: knownLeader(of: group)), to: peer, group: group)
+    }
+    return true
+  }
+}

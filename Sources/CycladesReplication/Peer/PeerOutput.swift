@@ -1,0 +1,126 @@
+import CycladesPaxos
+import CycladesTransport
+
+/// Sends on one established connection to a peer, in the order of the calls.
+///
+/// Once the peer has announced that it reads bundles, the short messages of an event loop iteration
+/// share one frame. The announcement ends with the connection, because the peer may roll back.
+final class PeerOutput: BufferedSender {
+  private struct State {
+    var usesBundles = false
+    var bundle = BundleWriter()
+    var isFlushScheduled = false
+    /// Entries that wait for the next urgent message.
+    var delayed: [ByteSlice] = []
+    var delayedBytes = 0
+  }
+
+  private let connection: ConnectionID
+  private let reactor: Reactor
+  private let cluster: UInt64
+  private let node: NodeID
+  private let state = Guarded(State())
+
+  private static let delayedBytesMax = 512 << 10
+  /// Messages are dropped beyond this many queued bytes; the protocol resends the important ones.
+  private static let queueMax = 256 << 20
+
+  init(_ connection: ConnectionID, host: any PeerHost) {
+    self.connection = connection
+    reactor = host.reactor
+    cluster = host.cluster
+    node = host.node
+  }
+
+  var usesBundles: Bool {
+    get { state.value.usesBundles }
+    set { state.value.usesBundles = newValue }
+  }
+
+  var hasDelayed: Bool { state.value.delayedBytes > 0 }
+
+  /// Sends sealed frames without copying them.
+  func send(_ frame: Bytes) {
+    sendDelayed()
+    if prepareFrame() { reactor.send(connection, frame) }
+  }
+
+  /// Sends a header and a copy of its body.
+  func send(_ header: inout WireHeader, _ body: RawSpan) {
+    sendDelayed()
+    if usesBundles, BundleWriter.admits(header) {
+      state.value.bundle.append(header, body)
+      noteRecord()
+    } else if prepareFrame() {
+      reactor.send(connection, &header, body)
+    }
+  }
+
+  /// Sends a body that follows 128 free bytes for its header. A large one is not copied.
+  func send(_ header: inout WireHeader, unsealed frame: ByteSlice) {
+    guard frame.byteCount > BundleWriter.frameBytesMax else {
+      return send(&header, frame.span.extracting(droppingFirst: WireHeader.byteCount))
+    }
+    frame.seal(&header)
+    send(frame.object)
+  }
+
+  /// Sends an entry's sealed frame.
+  func send(entry frame: ByteSlice) {
+    sendDelayed()
+    queue(entry: frame)
+  }
+
+  /// Holds an entry back until the next other message, or `sendDelayed`.
+  func delay(entry frame: ByteSlice) {
+    state.value.delayed.append(frame)
+    state.value.delayedBytes += frame.byteCount
+    if state.value.delayedBytes > Self.delayedBytesMax { sendDelayed() }
+  }
+
+  func sendDelayed() {
+    guard hasDelayed else { return }
+    for index in state.value.delayed.indices {
+      let frame = state.value.delayed[index]
+      queue(entry: frame)
+    }
+    state.value.delayed.removeAll(keepingCapacity: true)
+    state.value.delayedBytes = 0
+  }
+
+  func flush() {
+    state.value.isFlushScheduled = false
+    endBundle()
+  }
+
+  private func queue(entry frame: ByteSlice) {
+    if usesBundles, frame.byteCount <= BundleWriter.frameBytesMax {
+      state.value.bundle.append(entry: frame.span)
+      noteRecord()
+    } else if prepareFrame() {
+      reactor.send(connection, frame.object)
+    }
+  }
+
+  private func noteRecord() {
+    if state.value.bundle.isFull { return endBundle() }
+    if !exchange(&state.value.isFlushScheduled, with: true) { reactor.flushBeforeSubmitting(self) }
+  }
+
+  /// Ends the bundle, which a frame must not overtake; false if the send queue is full.
+  private func prepareFrame() -> Bool {
+    endBundle()
+    return hasRoom
+  }
+
+  private var hasRoom: Bool { reactor.queuedBytes(connection) < Self.queueMax }
+
+  private func endBundle() {
+    if state.value.bundle.isEmpty { return }
+    state.value.bundle.drain { records in
+      var header = WireHeader(
+        kind: .bundle, cluster: cluster, group: 0, sender: node, bodyByteCount: records.byteCount)
+      if hasRoom { reactor.send(connection, &header, records) }
+    }
+  }
+}
