@@ -67,6 +67,7 @@ distributed actor DurableLog: DurableActor {
 
   distributed func count() -> Int { state.current.count }
   distributed func add(_ numbers: Range<Int>) { state.current += numbers.map(Counted.init) }
+  distributed func freeze() throws { try cancelAllTimers() }
   distributed func close() throws { try delete() }
 
   distributed func edit(_ edit: Edit, fails: Bool = false) throws {
@@ -164,6 +165,7 @@ distributed actor Aliaser: DurableActor {
     try await node.run(DurableLog.self) { log throws in
       await expectFailure(.tooLarge) { try await log.add(0..<1000) }
       await expectFailure(.coding) { try await log.add(-1..<0) }
+      try await log.freeze()
       #expect(try await log.count() == 3000)
       for edit in DurableLog.Edit.allCases {
         #expect(try await cost { try await log.edit(edit, fails: true) } == [0, 0], "\(edit)")

@@ -126,6 +126,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     let name = run.work.method
     let discardsMessages = name == Invocation.deletionWithMessages.method
     if discardsMessages || name == Invocation.deletion.method {
+      run.instance = nil
       run.effects = TurnEffects(deletes: true, discardsMessages: discardsMessages)
     } else if run.kind == nil {
       run.result = .failure(

@@ -113,7 +113,11 @@ final class ActorType: Sendable {
       run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
     }
     if let request = changeRequest(after: run, method, cluster.options.messageBytesMax) {
-      do { return run.state = try await instance.change(request, in: cluster) } catch {
+      do {
+        run.state = try await instance.change(request, in: cluster)
+        if request.deletedState != nil { run.instance = nil }
+        return
+      } catch {
         run.result = .failure(error.code, error.message)
       }
     }

@@ -68,9 +68,7 @@ final class MethodRun: @unchecked Sendable {
     }
     work.result = value
     work.byteCount = value.count + (work.state?.bytes.count ?? 0) + (work.effects?.byteCount ?? 0)
-    guard let effects = work.effects else { return rules.runsAhead || work.state == nil }
-    if effects.deletes { instance = nil }
-    return rules.runsAhead && !effects.deletes
+    return instance != nil && (rules.runsAhead || work.state == nil && work.effects == nil)
   }
 }
 

@@ -141,7 +141,8 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       if isUpgraded, !wasThere { throw Stale() }
     }
     if let effects = commit.effects {
-      if effects.deletes { states.remove(commit.name) }
+      // A state replaces the stored one, and a delta needs it.
+      if effects.deletes, !commit.hasState { states.remove(commit.name) }
       apply(effects, of: ActorAddress(name: commit.name), context)
     }
     if commit.hasState { states.apply(commit.state, isDelta: commit.isDelta, to: commit.name) }

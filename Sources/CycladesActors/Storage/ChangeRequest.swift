@@ -3,7 +3,7 @@ struct ChangeRequest: Sendable {
   var isReadOnly = false
   /// Whether the method has sent a message, changed a timer or deleted its actor.
   var hasEffects = false
-  /// Whether the commit removes the stored state first.
+  /// Whether the commit removes the stored state, unless it has a change.
   var deletes = false
   var deletedState: DeletedState?
   /// False while the shard is in format 1.

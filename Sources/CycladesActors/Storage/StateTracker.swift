@@ -114,8 +114,11 @@ struct StateTracker {
     to bytes: RawSpan, _ collections: [any ReferableCollection], _ dropped: Set<String>?,
     _ request: ChangeRequest, _ limits: Limits, migrates: Bool
   ) throws -> StateChange? {
+    var base = committed
+    // Makes a delta even if nothing has changed.
+    if request.deletes { base.isStale = true }
     var writer = DeltaWriter(
-      from: request.deletes ? CommittedValue() : committed, dropping: dropped,
+      from: consume base, dropping: dropped,
       byteCountMax: request.changeBytesMax, migrates: migrates)
     let delta = try writer.delta(to: bytes, collections)
     let total = delta.collections.reduce(0) { $0 + $1.byteCount }
