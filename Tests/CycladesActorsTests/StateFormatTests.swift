@@ -17,9 +17,9 @@ import Testing
   private mutating func commit<State: Codable & Sendable>(
     _ state: State, _ request: ChangeRequest = .init(allowsDeltas: true)
   ) throws -> [UInt8]? {
-    let limits = StateTracker.Limits(stateBytesMax: .max, collectionBytesMax: .max)
+
     guard
-      let change = try tracker.advance(to: state, .codable(), isUntouched: false, request, limits)
+      let change = try tracker.advance(to: state, .codable(), isUntouched: false, request)
     else { return nil }
     let (bytes, name) = (change.bytes.withBytes { [UInt8](copying: $0) }, name())
     states.apply(bytes.rawSpan, isDelta: change.isDelta, to: name.rawSpan)

@@ -113,7 +113,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     return cluster
   }
 
-  private func perform(_ run: MethodRun) async {
+  private nonisolated(nonsending) func perform(_ run: MethodRun) async {
     let type = run.kind.map { types.all[$0.index] }
     guard let type, let method = type.method(for: run.work) else { return performBuiltIn(run) }
     run.turn.method = method.name

@@ -13,6 +13,10 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     fileprivate let initial = Mutex<SmallBytes??>(nil)
     /// `.some(nil)` if the state is a computed property.
     fileprivate let memory = Mutex<StateMemory??>(nil)
+    fileprivate let change = withoutHop {
+      (actor: isolated Actor, instance: ActorInstance, request: ChangeRequest) in
+      try instance.change(of: actor, request)
+    }
   }
 
   /// `rollBack` replaces it.
@@ -92,14 +96,12 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   // MARK: After a method
 
   /// What the commit of a method must store of the state, if anything.
-  func change(_ request: ChangeRequest, in cluster: ActorCluster) async throws(ActorError)
+  nonisolated(nonsending) func change(_ request: ChangeRequest) async throws(ActorError)
     -> StateChange?
   {
-    let limits = StateTracker.Limits(
-      stateBytesMax: cluster.options.stateBytesMax,
-      collectionBytesMax: cluster.options.collectionBytesMax)
     do {
-      return try await actor.whenLocal { try self.change(of: $0, request, limits) }!
+      if isSolelyOwned(&actor) { return try shared.change(actor, self, request) }
+      return try await actor.whenLocal { try self.change(of: $0, request) }!
     } catch StateTracker.Refusal.tooLarge(let reason) {
       throw ActorError(.tooLarge, actor.id, .notDone, reason)
     } catch StateTracker.Refusal.unreadable(let cause) {
@@ -110,7 +112,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   }
 
   private func change(
-    of actor: isolated Actor, _ request: ChangeRequest, _ limits: StateTracker.Limits
+    of actor: isolated Actor, _ request: ChangeRequest
   ) throws -> StateChange? {
     let state = actor.state
     if try request.deletedState?.equals(state, shared.codec) == true { return nil }
@@ -120,7 +122,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
 
     if isUntouched, !tracker.storesUnchangedState(request) { return nil }
     let change = try tracker.advance(
-      to: state, shared.codec, isUntouched: isUntouched, request, limits)
+      to: state, shared.codec, isUntouched: isUntouched, request)
     save(state, of: actor)
     return change
   }

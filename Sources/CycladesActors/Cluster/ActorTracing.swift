@@ -25,7 +25,9 @@ enum ActorTracing {
     return try await body(request)
   }
 
-  @inline(__always) static func serve(_ run: MethodRun, _ body: () async -> Void) async {
+  @inline(__always) nonisolated(nonsending) static func serve(
+    _ run: MethodRun, _ body: nonisolated(nonsending) () async -> Void
+  ) async {
     #if Tracing
       var context = ServiceContext.topLevel
       if !run.trace.isEmpty {

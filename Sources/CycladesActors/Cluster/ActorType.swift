@@ -10,9 +10,9 @@ final class ActorType: Sendable {
   /// By current or earlier name.
   private let methods: [String: Method]
   /// The same, for a search by bytes.
-  private let encodedMethods: [(name: [UInt8], method: Method)]
+  private let encodedMethods: [(name: SmallBytes, method: Method)]
   let pipelinesCalls: Bool
-  let perform: @Sendable (MethodRun, Method, ActorCluster) async -> Void
+  let perform: nonisolated(nonsending) @Sendable (MethodRun, Method, ActorCluster) async -> Void
   private let dryRun: @Sendable (Method, Arguments, ActorCluster) async throws -> CallResult
 
   final class Method: Sendable {
@@ -73,17 +73,18 @@ final class ActorType: Sendable {
       }
     }
     (self.methodNames, self.methods) = (methodNames, methods)
-    encodedMethods = methods.map { (Array($0.utf8), $1) }
+    encodedMethods = methods.map { (SmallBytes(Array($0.utf8)), $1) }
   }
 
   func method(for work: Work) -> Method? {
-    guard let method = encodedMethods.first(where: { work.hasMethod($0.name) })?.method else {
+    let name = work.methodName
+    guard let method = encodedMethods.first(where: { $0.name.elementsEqual(name) })?.method else {
       return nil
     }
     return work.argumentCount <= method.arity ? method : nil
   }
 
-  private static func perform<Actor: DurableActor>(
+  private nonisolated(nonsending) static func perform<Actor: DurableActor>(
     _ run: MethodRun, _ method: Method, on _: Actor.Type, _ shared: ActorInstance<Actor>.Shared,
     _ cluster: ActorCluster
   ) async {
@@ -112,9 +113,9 @@ final class ActorType: Sendable {
     } catch {
       run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
     }
-    if let request = changeRequest(after: run, method, cluster.options.messageBytesMax) {
+    if let request = changeRequest(after: run, method, cluster.options) {
       do {
-        run.state = try await instance.change(request, in: cluster)
+        run.state = try await instance.change(request)
         if request.deletedState != nil { run.instance = nil }
         return
       } catch {
@@ -125,12 +126,12 @@ final class ActorType: Sendable {
   }
 
   /// Ends the turn; `nil` if the run has failed, or fails now.
-  private static func changeRequest(after run: MethodRun, _ method: Method, _ resultBytesMax: Int)
+  private static func changeRequest(after run: MethodRun, _ method: Method, _ options: ActorOptions)
     -> ChangeRequest?
   {
     let (effects, deletedState) = run.turn.end()
     guard case .value(let value) = run.result else { return nil }
-    if value.count > resultBytesMax {
+    if value.count > options.messageBytesMax {
       run.result = .failure(
         .tooLarge, "its result has \(value.count) bytes, above `messageBytesMax`")
       return nil
@@ -152,7 +153,8 @@ final class ActorType: Sendable {
     return ChangeRequest(
       isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
       hasEffects: effects != nil, deletes: effects?.deletes == true, deletedState: deletedState,
-      allowsDeltas: run.rules.allowsDeltas, changeBytesMax: run.rules.commitBytesMax - byteCount)
+      allowsDeltas: run.rules.allowsDeltas, changeBytesMax: run.rules.commitBytesMax - byteCount,
+      stateBytesMax: options.stateBytesMax, collectionBytesMax: options.collectionBytesMax)
   }
 
   // MARK: Dry runs

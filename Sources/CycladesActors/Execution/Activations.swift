@@ -131,7 +131,9 @@ struct Activations {
   mutating func evictIfDue(at now: Instant, after timeout: Duration, countMax: Int)
     -> [any AnyObject & Sendable]
   {
-    guard now - agedAt >= timeout || recentCount > countMax / 2 else { return [] }
+    guard now - agedAt >= timeout || count > countMax && recentCount > countMax / 2 else {
+      return []
+    }
     var evicted: [any AnyObject & Sendable] = []
     for index in buckets.indices {
       guard let activation = buckets[index].activation,

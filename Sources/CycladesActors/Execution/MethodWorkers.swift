@@ -9,7 +9,7 @@ import Synchronization
 /// on the executor. That one starts when a method suspends, or on another thread when a method takes
 /// long, and so no method holds up the rest of its batch.
 final class MethodWorkers: Sendable {
-  typealias Perform = @Sendable (MethodRun) async -> Void
+  typealias Perform = nonisolated(nonsending) @Sendable (MethodRun) async -> Void
 
   /// What the reactor collects.
   struct Outcomes {
@@ -37,6 +37,16 @@ final class MethodWorkers: Sendable {
       outcomes.released.append(activation)
     }
 
+    /// Most actors have left the cache since their last call.
+    func prefetchJobs() {
+      if jobs.count > 1 { prefetch(ObjectIdentifier(jobs[1]), byteCount: 256) }
+      guard let next = jobs.first else { return }
+      if let work = next.job.first.map(ObjectIdentifier.init) { prefetch(work, byteCount: 256) }
+      if let instance = next.instance.map(ObjectIdentifier.init) {
+        prefetch(instance, byteCount: 192)
+      }
+    }
+
     mutating func setBusy(_ run: MethodRun, _ isBusy: Bool) {
       if isBusy, run.busyIndex == nil {
         run.busyIndex = busy.count
@@ -53,7 +63,7 @@ final class MethodWorkers: Sendable {
       run.turn.end()
       run.work.isAbandoned = true
       run.work.blame = run.turn.blame
-      run.work.permit = nil
+      run.work.returnPermit()
       release(run.activation!, instance: nil)
     }
   }
@@ -257,6 +267,7 @@ final class MethodWorkers: Sendable {
   private func start(_ run: MethodRun, _ state: inout State) -> Bool {
     while let activation = run.activation ?? state.jobs.popFirst() {
       if run.activation == nil {
+        state.prefetchJobs()
         activation.run = run
         run.activation = activation
         run.kind = activation.kind

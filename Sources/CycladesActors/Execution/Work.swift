@@ -16,13 +16,18 @@ final class Work: @unchecked Sendable {
     var isCommitting = false
   }
 
-  /// One of these is set.
+  /// What most calls lack. Apart, so that fewer cache lines move between the threads.
+  private final class Extras {
+    var message: Message?
+    var callers: [ActorAddress] = []
+    var trace: [String: String] = [:]
+    var permit: SuspectPermit?
+  }
+
+  /// `nil` for a message.
   var call: Call?
-  var message: Message?
-  private(set) var callers: [ActorAddress] = []
-  private(set) var trace: [String: String] = [:]
-  private var invocation = Reply()
-  var permit: SuspectPermit?
+  private var invocation = SmallBytes.empty
+  private var extras: Extras?
   /// The actor whose full mailbox the method has fed.
   var bottleneck: ActorAddress?
   /// In a `WorkQueue`.
@@ -43,17 +48,27 @@ final class Work: @unchecked Sendable {
   /// Whether a task that was given up may still read it, so that it cannot be reused.
   var isAbandoned = false
 
+  var message: Message? { extras?.message }
+  var callers: [ActorAddress] { extras?.callers ?? [] }
+  var trace: [String: String] { extras?.trace ?? [:] }
+
   func begin(_ record: borrowing CallRecord, from origin: NodeID, at now: Instant) {
     call = Call(id: record.id, origin: origin, receivedAt: now, isRetry: record.isRetry)
-    if !record.callers.isEmpty { callers = record.callers }
-    if !record.trace.isEmpty { trace = record.trace }
-    invocation.append(record.invocation)
+    invocation.assign(record.invocation)
+    if record.callers.isEmpty, record.trace.isEmpty { return }
+    extras = Extras()
+    extras?.callers = record.callers
+    extras?.trace = record.trace
   }
 
-  func begin(_ message: Message) {
-    self.message = message
-    message.invocation.append(to: &invocation)
+  func begin(_ message: Message, _ permit: SuspectPermit?) {
+    invocation = SmallBytes(Reply.bytes(message.invocation.append))
+    extras = Extras()
+    extras?.message = message
+    extras?.permit = permit
   }
+
+  func returnPermit() { extras?.permit = nil }
 
   func fail(_ failure: CallResult) {
     result = failure.encoded
@@ -65,10 +80,8 @@ final class Work: @unchecked Sendable {
 
   fileprivate func reset() {
     call = nil
-    message = nil
-    if !callers.isEmpty { callers = [] }
-    if !trace.isEmpty { trace = [:] }
-    invocation.clear(keptBytesMax: 1024)
+    extras = nil
+    if invocation.count > 1024 { invocation = .empty }
     bottleneck = nil
     activation = nil
     result = .empty
@@ -80,25 +93,17 @@ final class Work: @unchecked Sendable {
   // MARK: The invocation
 
   private func number(at offset: Int) -> Int {
-    let bytes = invocation.bytes
-    return Int(bytes.rawSpan.littleEndianInteger(at: offset, as: UInt32.self)!)
+    invocation.withBytes { Int($0.littleEndianInteger(at: offset, as: UInt32.self)!) }
   }
 
   private var methodEnd: Int { 4 + number(at: 0) }
-  var method: String { String(decoding: invocation.bytes[4..<methodEnd], as: UTF8.self) }
-  var argumentCount: Int { number(at: methodEnd) }
-
-  func hasMethod(_ name: [UInt8]) -> Bool {
-    let bytes = invocation.bytes
-    return name.count == number(at: 0)
-      && bytes.rawSpan.extracting(4..<methodEnd).hasSameBytes(as: name.rawSpan)
+  var methodName: SmallBytes { invocation[4..<methodEnd] }
+  var method: String {
+    methodName.withBytes { String(decoding: [UInt8](copying: $0), as: UTF8.self) }
   }
-
+  var argumentCount: Int { number(at: methodEnd) }
   var arguments: Arguments {
-    let (bytes, range) = (invocation.bytes, methodEnd + 4..<invocation.byteCount)
-    return Arguments(
-      count: argumentCount,
-      bytes: SmallBytes(short: range, of: bytes.rawSpan) ?? .shared(bytes, range))
+    Arguments(count: argumentCount, bytes: invocation[methodEnd + 4..<invocation.count])
   }
 
   /// Keeps the caller from trying another node, if the run has caused a crash and cannot commit.
@@ -107,6 +112,13 @@ final class Work: @unchecked Sendable {
     let result = CallResult.failure(
       blame == .trapped ? .trapped : .crashed, .unknown, "a node crashed during \(method)")
     return .answer(call.id, result.encoded, isFinal: true)
+  }
+}
+
+extension [Work] {
+  /// Begins to cache them all, so that the misses overlap.
+  func prefetchAll() {
+    for index in indices { prefetch(ObjectIdentifier(self[index]), byteCount: 256) }
   }
 }
 
@@ -149,7 +161,7 @@ struct WorkPool {
   mutating func take() -> Work { free.popLast() ?? Work() }
 
   mutating func release(_ work: Work) {
-    work.permit = nil
+    work.returnPermit()
     guard !work.isAbandoned, free.count < Self.countMax else { return }
     work.reset()
     free.append(work)

@@ -5,15 +5,14 @@ struct KeptResults: Codable {
   private struct Entry: Codable {
     var sequence: UInt64 = 0
     var keptAt: UInt64 = 0
-    var result: [UInt8] = []
+    var result = SmallBytes.empty
 
     mutating func keep(_ new: RawSpan, sequence: UInt64, at time: UInt64) {
       // A call whose caller has timed out may commit after the next one of its slot.
       guard sequence > self.sequence else { return }
       self.sequence = sequence
       keptAt = time
-      result.removeAll(keepingCapacity: result.capacity <= 2 * new.byteCount + 256)
-      result.append(copying: new)
+      result.assign(new)
     }
   }
 
@@ -32,7 +31,7 @@ struct KeptResults: Codable {
       call.slot < sessions[index].slots.count
     else { return nil }
     let entry = sessions[index].slots[Int(call.slot)]
-    return (entry.sequence, SmallBytes(entry.result))
+    return (entry.sequence, entry.result)
   }
 
   mutating func keep(_ result: RawSpan, of call: CallID, at time: UInt64) {

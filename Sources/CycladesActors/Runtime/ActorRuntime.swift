@@ -225,6 +225,7 @@ final class ActorRuntime {
   func collectOutcomes() {
     var outcomes = exchange(&spareOutcomes, with: .init())
     workers?.collect(into: &outcomes)
+    outcomes.finished.prefetchAll()
     for work in outcomes.finished {
       guard let activation = work.activation, let leader = leader(of: activation.shard),
         leader.epoch == activation.epoch

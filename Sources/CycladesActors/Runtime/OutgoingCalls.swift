@@ -13,7 +13,9 @@ final class OutgoingCalls {
 
     fileprivate func complete(_ result: SmallBytes) {
       switch self {
-      case .task(let caller): caller.resume(.reply(result))
+      case .task(let caller):
+        prefetch(taskAt: caller.taskAddress)
+        caller.resume(.reply(result))
       case .slow(let slow): slow.complete(.success(result))
       case .closure(let done): done(result)
       }

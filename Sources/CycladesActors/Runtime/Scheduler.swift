@@ -167,8 +167,7 @@ final class Scheduler {
   private func takeMessages(of activation: Activation, _ mailbox: ActorMailbox?, runsAhead: Bool) {
     func add(_ message: Message, _ permit: SuspectPermit? = nil) {
       let work = runtime.slots.take()
-      work.begin(message)
-      work.permit = permit
+      work.begin(message, permit)
       activation.job.append(work)
     }
     activation.mayHaveMessages = mailbox != nil

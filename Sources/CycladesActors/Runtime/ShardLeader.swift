@@ -206,6 +206,8 @@ final class ShardLeader {
 
   private func ended(_ batch: OutputGate.Batch, isDone: Bool) {
     guard isDone || runtime.bug == .survivesPredecessor else { return resign() }
+    batch.works.prefetchAll()
+    for work in batch.works { prefetch(ObjectIdentifier(work.activation!), byteCount: 192) }
     for work in batch.works {
       let activation = work.activation!
       if work.changesActor { activation.uncommittedCount -= 1 }

@@ -10,4 +10,6 @@ struct ChangeRequest: Sendable {
   var allowsDeltas = false
   /// What the rest of the commit leaves of `commandBytesMax`.
   var changeBytesMax = Int.max
+  var stateBytesMax = Int.max
+  var collectionBytesMax = Int.max
 }

@@ -11,11 +11,6 @@ struct StateTracker {
     case chance
   }
 
-  struct Limits {
-    let stateBytesMax: Int
-    let collectionBytesMax: Int
-  }
-
   enum Refusal: Error {
     case tooLarge(String)
     case unreadable(any Error)
@@ -54,8 +49,7 @@ struct StateTracker {
   ///
   /// - Parameter isUntouched: Whether the method is known to have left the state as it was.
   mutating func advance<State: Codable>(
-    to state: State, _ codec: StateCodec<State>, isUntouched: Bool, _ request: ChangeRequest,
-    _ limits: Limits
+    to state: State, _ codec: StateCodec<State>, isUntouched: Bool, _ request: ChangeRequest
   ) throws -> StateChange? {
     try codec.withBytes(of: state, referring: request.allowsDeltas ? .durable : .none) {
       bytes, collections in
@@ -64,7 +58,7 @@ struct StateTracker {
         || collections.isEmpty && committed.bytes.withBytes { $0.hasSameBytes(as: bytes) }
       if isSame, !storesUnchangedState(request) { return nil }
       // A state above a lowered limit may still shrink.
-      if bytes.byteCount > limits.stateBytesMax, bytes.byteCount > committed.bytes.count {
+      if bytes.byteCount > request.stateBytesMax, bytes.byteCount > committed.bytes.count {
         throw Refusal.tooLarge(
           "its state would have \(bytes.byteCount) bytes, above `stateBytesMax`")
       }
@@ -74,11 +68,11 @@ struct StateTracker {
         // A migration of other entries must not be the reason for a refusal.
         if committed.hasStaleEntries, storesUnchangedState(request),
           let change = try? advance(
-            to: bytes, collections, codec.dropped, request, limits, migrates: true)
+            to: bytes, collections, codec.dropped, request, migrates: true)
         {
           return change
         }
-        return try advance(to: bytes, collections, codec.dropped, request, limits, migrates: false)
+        return try advance(to: bytes, collections, codec.dropped, request, migrates: false)
       } catch  where wasStored && isSame && !request.deletes {
         // What an earlier release has stored, unchecked or under other limits, can still be read.
         return nil
@@ -112,7 +106,7 @@ struct StateTracker {
 
   private mutating func advance(
     to bytes: RawSpan, _ collections: [any ReferableCollection], _ dropped: Set<String>?,
-    _ request: ChangeRequest, _ limits: Limits, migrates: Bool
+    _ request: ChangeRequest, migrates: Bool
   ) throws -> StateChange? {
     var base = committed
     // Makes a delta even if nothing has changed.
@@ -122,7 +116,7 @@ struct StateTracker {
       byteCountMax: request.changeBytesMax, migrates: migrates)
     let delta = try writer.delta(to: bytes, collections)
     let total = delta.collections.reduce(0) { $0 + $1.byteCount }
-    if total > limits.collectionBytesMax, total > committed.collectionByteCount {
+    if total > request.collectionBytesMax, total > committed.collectionByteCount {
       throw Refusal.tooLarge(
         "its durable collections would have \(total) bytes, above `collectionBytesMax`")
     }

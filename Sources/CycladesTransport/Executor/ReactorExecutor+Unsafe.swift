@@ -131,6 +131,11 @@ import Synchronization
 /// from one call to the next.
 package func prefetch(taskAt address: UInt) { cyc_prefetch(address, 768) }
 
+/// Begins to cache an object that will be used soon.
+package func prefetch(_ object: ObjectIdentifier, byteCount: Int) {
+  cyc_prefetch(UInt(bitPattern: object), numericCast(byteCount))
+}
+
 /// A job in a reactor's queue.
 struct ReactorJob: Sendable {
   let job: UnownedJob

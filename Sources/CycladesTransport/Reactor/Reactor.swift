@@ -33,7 +33,13 @@ public final class Reactor {
   private var lastFramed: ConnectionID?
   var endpoints = EndpointTable()
   private var files = FileTable()
-  private var timers: [(fire: () -> Void, dropped: (() -> Void)?)?] = []
+  /// In a tuple, each closure would be wrapped in an allocation.
+  private struct TimerActions {
+    let fire: () -> Void
+    let dropped: (() -> Void)?
+  }
+
+  private var timers: [TimerActions?] = []
   private var observers: [any TurnObserver] = []
   private var unflushed: [any BufferedSender] = []
   /// Callbacks postponed to avoid re-entrancy.
@@ -480,7 +486,7 @@ public final class Reactor {
     let id = core.addTimer(at: core.now &+ delay.nanosecondsClamped)
     let slot = ConnectionID(rawValue: id).slot
     while timers.count <= slot { timers.append(nil) }
-    timers[slot] = (body, dropped)
+    timers[slot] = TimerActions(fire: body, dropped: dropped)
     return Timer(id: id)
   }
 
