@@ -1,4 +1,6 @@
 import CycladesPaxos
+import CycladesTransport
+import Logging
 
 // Keeps empty nodes with different lists of founders from founding two clusters.
 //
@@ -18,5 +20,30 @@ extension HostConfiguration {
           + "node \(node) with `isJoining` and an empty data folder")
     }
     return nil
+  }
+}
+
+extension ReplicaHost {
+  /// Whether this node is a founder that knows of no election in its cluster.
+  private var isFounding: Bool {
+    !configuration.isJoining && origin == nil && folder.identity.requiredVersion == 1
+      && replicas.contains { $0 != nil } && replicas.allSatisfy { $0?.core.last ?? 0 == 0 }
+  }
+
+  /// Stops a founder that must give way. Call it for each hello: the `FoundingCheck` misses a peer
+  /// that begins to listen a moment later.
+  func checkFoundingConflict() {
+    guard configuration.founders != nil, configuration.plantedBug != .foundsWithoutAsking,
+      isFounding
+    else { return }
+    // After the handshake, which records the refusal or the peer.
+    reactor.schedule(after: .zero) { [self] in
+      // A node that has accepted no peer is no majority, and may yet meet its running cluster.
+      guard !isStopping, isFounding, !folder.identity.peers.isEmpty else { return }
+      let error = configuration.foundingConflict { peer in
+        refusal(of: peer).flatMap { ReplicaAnnouncement(decoding: $0.announcement) }
+      }
+      if let error { fail(error, "stopping: the nodes disagree on the founders") }
+    }
   }
 }

@@ -51,7 +51,8 @@ extension ReplicaHost {
   }
 
   func acceptHello(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal> {
-    validateHello(frame).map { identity, hasChanged in
+    checkFoundingConflict()
+    return validateHello(frame).map { identity, hasChanged in
       // Only the host that has the connection tells its siblings, or they would echo it forever.
       if hasChanged { siblings?.introduce(frame) }
       return identity

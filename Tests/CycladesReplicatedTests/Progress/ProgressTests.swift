@@ -41,6 +41,25 @@ import Testing
     try expectOrder(2, at: client, world)
   }
 
+  /// The nodes in `first` have the founders 1 to `few`, and the others two more.
+  @Test(arguments: [nil, 2], [([1], 1), ([1, 2], 3)] as [([NodeID], UInt32)])
+  func differentListsFoundOneCluster(shards: Int?, lists: (first: [NodeID], few: UInt32)) throws {
+    let world = try AppWorld(seed: 1, .init(shards: shards))
+    defer { world.end() }
+    let all = (1...lists.few + 2).map { NodeID($0) }
+    let others = Array(all.dropFirst(lists.first.count))
+    for node in others { try world.start(node, founders: all) }
+    // A sole founder asks nobody, and would listen before the others ask it.
+    if lists.few == 1 { try world.awaitStart(of: others) }
+    for node in lists.first { try world.start(node, founders: all.dropLast(2)) }
+    try expectOrder(1, at: world.connect(to: lists.first), world)
+    try world.run(for: .seconds(2))
+    for node in all.suffix(2) {
+      #expect(world.failures[node]?.code == .badConfiguration)
+      #expect(world.failures[node]?.message.contains("no second cluster") == true)
+    }
+  }
+
   @Test func aFounderThatIsLeftOutDoesNotStart() throws {
     let world = try AppWorld(seed: 1, .init())
     defer { world.end() }
