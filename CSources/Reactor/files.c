@@ -28,12 +28,19 @@ static void release_slices(const cyc_slice *slices, uint32_t count) {
   for (uint32_t i = 0; i < count; i++) cyc_block_release(slices[i].block);
 }
 
+static cyc_file_operation *allocate(cyc_reactor *r, uint32_t count, size_t size) {
+  cyc_file_operation *spare = r->file_spare;
+  if (count != 1 || !spare) return malloc(size);
+  r->file_spare = NULL;
+  return spare;
+}
+
 int cyc_file_write(cyc_reactor *r, int fd, const cyc_slice *slices, uint32_t count,
                    int64_t offset, bool durable, uint64_t user) {
   uint32_t vectors = count < VECTORS_MAX ? count : VECTORS_MAX;
   size_t size = sizeof(cyc_file_operation) + count * sizeof(cyc_slice);
   cyc_file_operation *operation =
-      r->shut ? NULL : malloc(size + vectors * sizeof(struct iovec));
+      r->shut ? NULL : allocate(r, count, size + vectors * sizeof(struct iovec));
   if (!operation) {
     release_slices(slices, count);
     return r->shut ? -ESHUTDOWN : -ENOMEM;
@@ -128,7 +135,11 @@ static void end(cyc_reactor *r, cyc_file_operation *operation, int64_t result) {
     event->length = (uint32_t)result;
   }
   release_slices(operation->slices, operation->count);
-  free(operation);
+  if (operation->count == 1 && !r->file_spare && !r->shut) {
+    r->file_spare = operation;
+  } else {
+    free(operation);
+  }
 }
 
 // Errors by which a kernel or a seccomp filter rejects a call or its flags. If one has another
@@ -180,4 +191,6 @@ void cyc_files_discard(cyc_reactor *r) {
     free(operation);
   }
   r->files_last = NULL;
+  free(r->file_spare);
+  r->file_spare = NULL;
 }

@@ -227,6 +227,7 @@ struct cyc_reactor {
   bool listeners_dirty;
 
   cyc_file_operation *files_first, *files_last;  // not yet submitted
+  cyc_file_operation *file_spare;                // of one slice, as most writes of a log are
   bool lacks_dsync;  // RWF_DSYNC was refused, and a separate sync worked
   cyc_timers timers;
 

@@ -41,6 +41,11 @@ struct BundleTests {
     return try frame(header, Array(record[start..<start + header.bodyByteCount]))
   }
 
+  private func deliver(_ bytes: [UInt8], to host: ReplicaHost) throws -> Bool {
+    let frame = try Bytes(copying: bytes, in: pool)
+    return host.received(frame.span, from: 2) { frame }
+  }
+
   private func bundle(_ records: [UInt8], for host: ReplicaHost) throws -> [UInt8] {
     try frame(header(.bundle, size: records.count, cluster: host.cluster), records)
   }
@@ -98,7 +103,7 @@ struct BundleTests {
     let trio = try Trio(World.Options(seed: 1, hosts: 3))
     let host = trio.hosts[0]
     func accepts(_ bytes: [UInt8]) throws -> Bool {
-      host.received(try Bytes(copying: bytes, in: pool), from: 2)
+      try deliver(bytes, to: host)
     }
     let notice = try record(header(.notice, size: 2), [1, 2])
     let intact = try bundle(notice + notice, for: host)
@@ -176,7 +181,7 @@ struct BundleTests {
       header($0, group: $1, size: 1, cluster: host.cluster)
     }
     let bytes = try bundle(headers.flatMap { try record($0, [9]) }, for: host)
-    #expect(host.received(try Bytes(copying: bytes, in: pool), from: 2))
+    #expect(try deliver(bytes, to: host))
     #expect(try sibling.frames == [frame(headers[0], [9]), frame(headers[2], [9])])
     #expect(trio.notices == 1)
     try trio.stop()

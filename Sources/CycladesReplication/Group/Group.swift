@@ -71,11 +71,7 @@ final class Group {
     let known = host.time
     return Int((logClock.time(known, at: reactor.now) - known) / 1000)
   }
-  private let guardedEffects = Guarded([Effect]())
-  private var effects: [Effect] {
-    @inline(__always) _read { yield guardedEffects.value }
-    @inline(__always) _modify { yield &guardedEffects.value }
-  }
+  private let effects = Guarded([Effect]())
   private var isRunningEffects = false
   private var held: [(token: UInt64, message: Message, to: NodeID)] = []
   private var durable: UInt64 = 0
@@ -200,8 +196,8 @@ final class Group {
     heardAt = now
     ledAt = now
     appliedSlot = core.applied
-    core.start(now: now, into: &effects)
-    if isOutvoted { core.restoreOutvoted(into: &effects) }
+    core.start(now: now, into: &effects.value)
+    if isOutvoted { core.restoreOutvoted(into: &effects.value) }
     runEffects()
     if core.applied > 0 { noteState(after: core.applied) }
   }
@@ -211,7 +207,7 @@ final class Group {
     let wasQuiet = core.isQuiet
     // A quiet group has no ticks.
     if wasQuiet, core.leader != nil { ledAt = reactor.now.nanoseconds }
-    core.step(event, into: &effects)
+    core.step(event, into: &effects.value)
     if wasQuiet && !core.isQuiet { host.woke(index) }
     writeBeforeApplying()
     runEffects()
@@ -299,7 +295,7 @@ final class Group {
     wake()
     adopt(state)
     history?.forget(index, after: slot)
-    core.step(.installed(through: slot, schedule: state.head.schedule), into: &effects)
+    core.step(.installed(through: slot, schedule: state.head.schedule), into: &effects.value)
     noteState(after: slot)
     runEffects()
   }
@@ -324,7 +320,7 @@ final class Group {
   /// Proposes a membership change.
   func propose(members: [Member]) throws(PaxosError) {
     wake()
-    _ = try core.propose(membership: members, into: &effects)
+    _ = try core.propose(membership: members, into: &effects.value)
     runEffects()
   }
 
@@ -339,14 +335,14 @@ final class Group {
   /// Starts a leadership transfer.
   func transferLeadership(to node: NodeID) throws(PaxosError) {
     wake()
-    try core.transferLeadership(to: node, into: &effects)
+    try core.transferLeadership(to: node, into: &effects.value)
     runEffects()
   }
 
   /// Steps down and tells another voter to start an election at once (TimeoutNow).
   func abdicate() {
     wake()
-    core.abdicate(into: &effects)
+    core.abdicate(into: &effects.value)
     runEffects()
   }
 
@@ -455,7 +451,7 @@ final class Group {
   private func propose() {
     while !incoming.isEmpty && core.canPropose {
       guard let payload = nextPayload() else { return }
-      guard core.propose(payload, into: &effects) != nil else {
+      guard core.propose(payload, into: &effects.value) != nil else {
         preconditionFailure("a core that can propose refused to")
       }
       runEffects()
@@ -472,7 +468,7 @@ final class Group {
     let payload = EntryPayload.empty(
       time: max(time, queries.overdue.last?.until ?? 0), extra: extra,
       cluster: cluster, pool: reactor.pool)
-    _ = core.propose(payload, into: &effects)
+    _ = core.propose(payload, into: &effects.value)
     runEffects()
   }
 
@@ -516,9 +512,9 @@ final class Group {
     isRunningEffects = true
     defer { isRunningEffects = false }
     var position = 0
-    while position < effects.count {
+    while position < effects.value.count {
       // Moved out, because a copy would retain and release its payload.
-      switch exchange(&effects[position], with: .readRefused(id: 0)) {
+      switch exchange(&effects.value[position], with: .readRefused(id: 0)) {
       case .persistPromise(let ballot, let token):
         host.log.append(promise: ballot, group: index, token: token)
       case .persistEntry(let entry, let token): log(entry, token: token)
@@ -549,7 +545,7 @@ final class Group {
       }
       position += 1
     }
-    if position > 0 { effects.removeAll(keepingCapacity: true) }
+    if position > 0 { effects.value.removeAll(keepingCapacity: true) }
     recyclePayloads()
   }
 
@@ -578,11 +574,11 @@ final class Group {
   /// new entry's write, and nobody waits for the old one to be applied. So the write starts first,
   /// and the old entry is applied while the disk works.
   private func writeBeforeApplying() {
-    guard !isRunningEffects, effects.count == 2, case .apply(let decided) = effects[0],
-      case .persistEntry(let entry, let token) = effects[1],
+    guard !isRunningEffects, effects.value.count == 2, case .apply(let decided) = effects.value[0],
+      case .persistEntry(let entry, let token) = effects.value[1],
       decided.payload.byteCount >= Self.overtakenBytesMin, host.isLastAppend
     else { return }
-    effects.removeLast()
+    effects.value.removeLast()
     log(entry, token: token)
     host.log.flush()
     reactor.submit()
@@ -654,7 +650,7 @@ extension Group {
     appliedSlot = slot
     logClock.note(machine.timeElsewhere, at: reactor.now)
     guard isAudited, app?.pendingDigest == nil else { return }
-    core.noteState(Applier.digest(machine, chain), behind: slot, into: &effects)
+    core.noteState(Applier.digest(machine, chain), behind: slot, into: &effects.value)
   }
 }
 

@@ -6,15 +6,15 @@ import Logging
 // false closes the connection.
 
 extension ReplicaHost {
-  func received(_ frame: Bytes, from peer: NodeID) -> Bool {
-    if isStopping || passOn(frame, from: peer) { return true }
-    guard let header = try? WireHeader(verifying: frame.span, cluster: cluster) else {
+  func received(_ frame: RawSpan, from peer: NodeID, retained: () -> Bytes) -> Bool {
+    if isStopping || passOn(frame, from: peer, retained) { return true }
+    guard let header = try? WireHeader(verifying: frame, cluster: cluster) else {
       return refuseCorruptFrame(from: peer)
     }
     guard header.kind == .bundle else {
-      return received(header, in: frame, bodyAt: WireHeader.byteCount, from: sender(peer))
+      return received(header, in: frame, bodyAt: WireHeader.byteCount, from: sender(peer), retained)
     }
-    return usesBundles && received(bundle: header, frame, from: sender(peer))
+    return usesBundles && received(bundle: header, frame, from: sender(peer), retained)
   }
 
   private func refuseCorruptFrame(from peer: NodeID) -> Bool {
@@ -23,27 +23,29 @@ extension ReplicaHost {
     return false
   }
 
-  private func received(bundle: WireHeader, _ frame: Bytes, from sender: Sender) -> Bool {
+  private func received(
+    bundle: WireHeader, _ frame: RawSpan, from sender: Sender, _ retained: () -> Bytes
+  ) -> Bool {
     defer { isInsideBundle = false }
-    let bytes = frame.span
     var offset = WireHeader.byteCount
-    while offset < bytes.byteCount, !isStopping {
+    while offset < frame.byteCount, !isStopping {
       var record = bundle
-      guard let headerBytes = record.decodeRecord(bytes.extracting(droppingFirst: offset)) else {
+      guard let headerBytes = record.decodeRecord(frame.extracting(droppingFirst: offset)) else {
         return refuseCorruptFrame(from: sender.node)
       }
       let start = offset + headerBytes
       offset = start + record.bodyByteCount
-      isInsideBundle = offset < bytes.byteCount
-      if passOn(record, body: bytes.extracting(start..<offset), from: sender) { continue }
-      guard received(record, in: frame, bodyAt: start, from: sender) else { return false }
+      isInsideBundle = offset < frame.byteCount
+      if passOn(record, body: frame.extracting(start..<offset), from: sender) { continue }
+      guard received(record, in: frame, bodyAt: start, from: sender, retained) else { return false }
     }
     return true
   }
 
   /// - Parameter frame: The message's own frame, or its bundle.
   private func received(
-    _ header: WireHeader, in frame: Bytes, bodyAt start: Int, from sender: Sender
+    _ header: WireHeader, in frame: RawSpan, bodyAt start: Int, from sender: Sender,
+    _ retained: () -> Bytes
   ) -> Bool {
     let (peer, kind, group) = (sender.node, header.kind, Int(header.group))
     let isKnown = group < replicas.count
@@ -55,27 +57,31 @@ extension ReplicaHost {
       }
       return true
     }
-    let bytes = ByteSlice(frame)
     let end = start + header.bodyByteCount
-    let body = bytes.slice(start..<end)
+    let body = start..<end
     switch kind {
     case .accept:
-      let entry = bytes.slice(start - WireHeader.byteCount..<end)
+      let entry = ByteSlice(retained()).slice(start - WireHeader.byteCount..<end)
       guard let payload = payloads.make(entry, header) else { return false }
       deliver(.accept(header.entry(payload)), header, from: sender)
     case .accepted: deliver(.accepted(header.ballot, through: header.slot), header, from: sender)
-    case .request: return receivedRequest(body, from: peer, group)
-    case .reply: complete(remote: header, body.span, group)
-    case .query: receivedQuery(header, body, from: sender, group)
-    case .notice: delegate?.noticed(body.span, from: peer)
-    case .hello: if case .failure = acceptHello(frame) { return false }
+    case .request: return receivedRequest(ByteSlice(retained()).slice(body), from: peer, group)
+    case .reply: complete(remote: header, frame.extracting(body), group)
+    case .query: receivedQuery(header, ByteSlice(retained()).slice(body), from: sender, group)
+    case .notice: delegate?.noticed(frame.extracting(body), from: peer)
+    case .hello: if case .failure = acceptHello(retained()) { return false }
     case .pulse: receivedHeartbeat(header, from: peer)
     case .snapshotHead, .snapshotPart, .snapshotEnd, .snapshotOffer, .snapshotPull:
-      snapshots.received(header, frame, from: peer)
-    default:
-      guard let entries = Frames.entries(in: body, header, cluster: cluster),
+      snapshots.received(header, retained(), from: peer)
+    case .promise, .learn:
+      guard
+        let entries = Frames.entries(
+          in: ByteSlice(retained()).slice(body), header, cluster: cluster),
         let message = header.message(entries: entries)
       else { return false }
+      deliver(message, header, from: sender)
+    default:
+      guard let message = header.message() else { return false }
       deliver(message, header, from: sender)
     }
     return true

@@ -21,21 +21,22 @@ extension ReplicaHost {
   /// Passes on a frame for a group of another host; false if this host must handle it too.
   ///
   /// Only the header is verified here. The host that owns the group verifies the body.
-  func passOn(_ frame: Bytes, from peer: NodeID) -> Bool {
+  func passOn(_ frame: RawSpan, from peer: NodeID, _ retained: () -> Bytes) -> Bool {
     guard let siblings,
-      let header = try? WireHeader(verifyingHeaderOf: frame.span, cluster: cluster),
+      let header = try? WireHeader(verifyingHeaderOf: frame, cluster: cluster),
       header.kind != .notice, header.kind != .bundle
     else { return false }
     if header.kind == .pulse {
       // Every host needs heartbeats: a leader that sees no live peer lets its group go quiet.
       for host in 0..<configuration.share.count where host != configuration.share.index {
-        siblings.pass(frame, from: peer, incarnation: peerDirectory.incarnation(of: peer), to: host)
+        siblings.pass(
+          retained(), from: peer, incarnation: peerDirectory.incarnation(of: peer), to: host)
       }
       return false
     }
     guard !configuration.share.has(header.group) else { return false }
     siblings.pass(
-      frame, from: peer, incarnation: peerDirectory.incarnation(of: peer),
+      retained(), from: peer, incarnation: peerDirectory.incarnation(of: peer),
       to: configuration.share.owner(of: header.group))
     return true
   }
@@ -71,7 +72,7 @@ extension ReplicaHost {
       return receivedHeartbeat(header, from: peer)
     }
     // A corrupt frame was corrupted in transit, and is dropped like a lost one.
-    _ = received(frame, from: peer)
+    _ = received(frame.span, from: peer) { frame }
   }
 
   /// Handles a hello that another host of this node accepted.

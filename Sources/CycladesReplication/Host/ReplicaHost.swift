@@ -463,7 +463,7 @@ extension ReplicaHost: GroupHost {
 
   func output(to peer: NodeID) -> PeerOutput? { peerDirectory.link(to: peer)?.output }
 
-  func send(_ frame: Bytes, to peer: NodeID) { output(to: peer)?.send(frame) }
+  func send(_ frame: Bytes, to peer: NodeID) { output(to: peer)?.send(ByteSlice(frame)) }
 
   func send(entry frame: ByteSlice, to peer: NodeID, isUrgent: Bool) {
     guard let link = peerDirectory.link(to: peer) else { return }

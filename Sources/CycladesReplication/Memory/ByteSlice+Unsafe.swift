@@ -2,7 +2,7 @@ import CycladesTransport
 
 /// A range of `Bytes` as a value. `Bytes.slice` allocates an object, which is too dear per entry.
 @safe struct ByteSlice {
-  private let base: Bytes
+  let base: Bytes
   let unsafeStart: UnsafeRawPointer
   let byteCount: Int
 
@@ -30,11 +30,14 @@ import CycladesTransport
 
   func dropFirst(_ count: Int) -> ByteSlice { ByteSlice(self, count..<byteCount) }
 
-  /// The same bytes as an object, for the reactor.
-  var object: Bytes {
+  /// The position in `base`.
+  var range: Range<Int> {
     let offset = unsafe unsafeStart - base.unsafeStart
-    return byteCount == base.byteCount ? base : base.slice(offset..<offset + byteCount)
+    return offset..<offset + byteCount
   }
+
+  /// The same bytes as an object.
+  var object: Bytes { byteCount == base.byteCount ? base : base.slice(range) }
 
   /// The start, for writing. Only the creator may use it, before sharing the bytes.
   var exclusiveStart: UnsafeMutableRawPointer {

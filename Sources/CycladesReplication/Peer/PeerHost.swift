@@ -30,7 +30,9 @@ protocol PeerHost: AnyObject {
   /// Whether the hello comes from a reactor of the peer that does not own this host's groups.
   func isMismatch(_ hello: Bytes) -> Bool
   /// Handles a frame after the hello; false closes the connection.
-  func received(_ frame: Bytes, from peer: NodeID) -> Bool
+  ///
+  /// - Parameter retained: The same frame as an object, which is made only if it is needed.
+  func received(_ frame: RawSpan, from peer: NodeID, retained: () -> Bytes) -> Bool
 }
 
 /// The peer on a connection: its node ID, and the data folder in its hello.

@@ -3,7 +3,7 @@ import CycladesTransport
 import Logging
 
 /// Accepts the inbound connections of peers.
-final class PeerListener: Endpoint {
+final class PeerListener: Endpoint, FrameViewer {
   private unowned let host: any PeerHost
   private var listener: Listener?
   private var peers: [ConnectionID: PeerIdentity?] = [:]
@@ -54,15 +54,21 @@ final class PeerListener: Endpoint {
     }
   }
 
-  func received(_ connection: ConnectionID, frame: Bytes) {
+  func received(_ connection: ConnectionID, frame: RawSpan) {
     guard let known = peers[connection] else { return }
-    if let peer = known {
-      guard host.isCurrent(peer) else { return dropSoon(connection) }
-      if !host.received(frame, from: peer.node) {
-        host.reactor.close(connection, flush: false, reason: .protocolViolation)
-      }
-      return
+    let (host, all) = (host, 0..<frame.byteCount)
+    guard let peer = known else { return receivedFromNonPeer(connection, host.reactor.share(all)) }
+    guard host.isCurrent(peer) else { return dropSoon(connection) }
+    var retained: Bytes?
+    let isValid = host.received(frame, from: peer.node) {
+      if retained == nil { retained = host.reactor.share(all) }
+      return retained!
     }
+    if !isValid { host.reactor.close(connection, flush: false, reason: .protocolViolation) }
+  }
+
+  /// Handles a handshake, or a client's frame.
+  private func receivedFromNonPeer(_ connection: ConnectionID, _ frame: Bytes) {
     if let clients {
       if clients.has(connection) { return clients.received(connection, frame) }
       if clients.accept(connection, frame) { return }

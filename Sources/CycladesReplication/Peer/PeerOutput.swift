@@ -40,9 +40,9 @@ final class PeerOutput: BufferedSender {
   var hasDelayed: Bool { state.value.delayedBytes > 0 }
 
   /// Sends sealed frames without copying them.
-  func send(_ frame: Bytes) {
+  func send(_ frame: ByteSlice) {
     sendDelayed()
-    if prepareFrame() { reactor.send(connection, frame) }
+    if prepareFrame() { reactor.send(connection, frame.base, frame.range) }
   }
 
   /// Sends a header and a copy of its body.
@@ -62,7 +62,7 @@ final class PeerOutput: BufferedSender {
       return send(&header, frame.span.extracting(droppingFirst: WireHeader.byteCount))
     }
     frame.seal(&header)
-    send(frame.object)
+    send(frame)
   }
 
   /// Sends an entry's sealed frame.
@@ -98,7 +98,7 @@ final class PeerOutput: BufferedSender {
       state.value.bundle.append(entry: frame.span)
       noteRecord()
     } else if prepareFrame() {
-      reactor.send(connection, frame.object)
+      reactor.send(connection, frame.base, frame.range)
     }
   }
 

@@ -171,7 +171,6 @@ extension ByteSlice {
 extension Frames {
   /// The entries in the body of a `promise` or `learn`; `nil` if they do not match the header.
   static func entries(in body: ByteSlice, _ header: WireHeader, cluster: UInt64) -> [Entry]? {
-    guard header.kind == .promise || header.kind == .learn else { return [] }
     var entries: [Entry] = []
     var offset = 0
     while offset < body.byteCount {

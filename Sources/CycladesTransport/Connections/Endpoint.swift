@@ -104,7 +104,7 @@ extension Endpoint {
 }
 
 /// An endpoint that reads frames in place. `Reactor.share(_:)` retains a part of one.
-protocol FrameViewer: AnyObject {
+package protocol FrameViewer: AnyObject {
   /// One frame of a framed connection; the span is valid during the call.
   func received(_ connection: ConnectionID, frame: RawSpan)
 }
