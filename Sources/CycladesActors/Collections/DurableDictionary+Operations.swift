@@ -6,6 +6,9 @@ extension DurableDictionary: ExpressibleByDictionaryLiteral {
     self.init(uniqueKeysWithValues: elements)
   }
 
+  /// Makes an empty dictionary. There is no capacity to reserve.
+  public init(minimumCapacity: Int) { self.init() }
+
   /// Copies a `Dictionary`.
   public init(_ dictionary: [Key: Value]) {
     self.init()

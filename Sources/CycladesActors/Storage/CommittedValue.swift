@@ -10,6 +10,8 @@ struct CommittedValue {
   var isStale = false
 
   var collectionByteCount: Int { collections.reduce(0) { $0 + $1.byteCount } }
+  /// The levels of collections in it.
+  var height: Int { collections.reduce(0) { max($0, $1.height) } }
   var hasStaleEntries: Bool { collections.contains { !$0.stale.isEmpty } }
 
   /// See `Lineage.path`.
@@ -31,6 +33,10 @@ struct CommittedCollection {
   private var values = SlotTree()
   /// Those of `values` that are stale, or contain such an entry.
   private(set) var stale = SlotTree()
+  /// By height, the number of entries that have collections.
+  private var heights: [Int: Int] = [:]
+
+  var height: Int { 1 + (heights.keys.max() ?? 0) }
 
   func value(at slot: Int) -> CommittedValue? { values[slot]?.value(as: CommittedValue.self) }
 
@@ -46,6 +52,7 @@ struct CommittedCollection {
     box.note(byteCount: bytes.byteCount + value.collectionByteCount)
     byteCount += box.byteCount
     values[slot] = box
+    count(value, by: 1)
     if value.isStale || value.hasStaleEntries { stale[slot] = box }
   }
 
@@ -55,5 +62,12 @@ struct CommittedCollection {
     byteCount -= box.byteCount
     values[slot] = nil
     stale[slot] = nil
+    count(box.value(as: CommittedValue.self), by: -1)
+  }
+
+  private mutating func count(_ value: CommittedValue, by change: Int) {
+    guard case let height = value.height, height > 0 else { return }
+    let count = heights[height, default: 0] + change
+    heights[height] = count == 0 ? nil : count
   }
 }

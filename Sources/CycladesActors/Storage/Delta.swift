@@ -25,8 +25,9 @@ enum Delta {
   static func apply(_ delta: RawSpan, to state: inout StoredState) throws {
     var last = ByteReader(delta.extracting(last: 1))
     // While a copy exists, nothing is changed in place.
-    let previous = last.read(UInt8.self) == 0 ? nil : state
+    var previous = last.read(UInt8.self) == 0 ? nil : state
     try FastDecoder.reading(delta) { try apply(&$0, to: &state, previous, depth: 0) }
+    previous?.retireCollections()
   }
 
   private static func apply(
@@ -34,14 +35,14 @@ enum Delta {
   ) throws {
     let header = try input.readZigzag()
     if header >= 0 { try input.read(byteCount: header >> 1) { value.bytes.assign($0) } }
-    guard header & 1 == 1 else { return value.collections = [] }
+    guard header & 1 == 1 else { return value.retireCollections() }
     let count = try input.readZigzag()
     guard count > 0, depth < StoredState.depthMax else { throw FastDecoder.mismatch }
     let siblings = previous == nil ? [] : value.collections
     for ordinal in 0..<count {
       if ordinal == value.collections.count { value.collections.append(SlotTree()) }
       switch Base(rawValue: try input.readZigzag()) {
-      case .empty: value.collections[ordinal] = SlotTree()
+      case .empty: value.collections[ordinal].retire()
       case .same: break
       case .sibling: value.collections[ordinal] = try pick(&input, among: siblings)
       case .path: value.collections[ordinal] = try follow(&input, from: previous)
@@ -49,7 +50,7 @@ enum Delta {
       }
       try applySteps(&input, to: &value.collections[ordinal], previous, depth: depth + 1)
     }
-    value.collections.removeLast(value.collections.count - count)
+    value.retireCollections(keeping: count)
   }
 
   private static func applySteps(
@@ -71,7 +72,7 @@ enum Delta {
       case .remove:
         let count = try input.readZigzag()
         guard (0...tree.count).contains(count) else { throw FastDecoder.mismatch }
-        for removed in slot..<slot + count { tree[removed] = nil }
+        for removed in slot..<slot + count { tree.retire(slot: removed) }
       }
     }
   }

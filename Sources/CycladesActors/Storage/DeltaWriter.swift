@@ -34,11 +34,18 @@ struct DeltaWriter {
   {
     try FastEncoder.lend { output in
       let written = try write(bytes, collections, over: root, to: &output)
+      // A collection that was moved brings levels that were not visited.
+      try Self.check(depth: CommittedValue(collections: written).height)
       if changeCount == 0 { return (nil, written) }
       output.append(zigzag: hasMoves ? 1 : 0)
       guard output.byteCount <= byteCountMax else { throw TooLarge() }
       return (output.withBytes { SmallBytes(copying: $0) }, written)
     }
+  }
+
+  private static func check(depth: Int) throws {
+    guard depth > StoredState.depthMax else { return }
+    throw StateCodingError("durable collections are nested more than \(StoredState.depthMax) deep")
   }
 
   /// To be called once the delta is accepted.
@@ -58,10 +65,7 @@ struct DeltaWriter {
       changeCount += 1
     }
     if collections.isEmpty { return [] }
-    guard path.count / 2 < StoredState.depthMax else {
-      throw StateCodingError(
-        "durable collections are nested more than \(StoredState.depthMax) deep")
-    }
+    try Self.check(depth: path.count / 2 + 1)
     output.append(zigzag: collections.count)
     var siblings = BaseFinder(old?.collections ?? [])
     return try collections.indices.map { ordinal in

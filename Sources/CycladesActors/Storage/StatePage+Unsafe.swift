@@ -88,7 +88,7 @@ struct StatePage: Sendable {
   }
 
   mutating func removeRow(_ row: Int) {
-    if self[row].state < 0 { outOfLine[Int(~self[row].state)] = nil }
+    removeOutOfLineState(at: row)
     bytes.removeSubrange(row..<row + self[row].rowSize)
     if bytes.isEmpty { self = StatePage() }
   }
@@ -97,16 +97,22 @@ struct StatePage: Sendable {
     guard state.byteCount <= Self.inlineBytesMax else {
       return updateState(at: row) {
         $0.bytes.assign(state)
-        $0.collections = []
+        $0.retireCollections()
       }
     }
-    if self[row].state < 0 { outOfLine[Int(~self[row].state)] = nil }
+    removeOutOfLineState(at: row)
     let range = stateRange(at: row)
     reserve(state.byteCount - range.count)
     unsafe state.withUnsafeBytes {
       unsafe bytes.replaceSubrange(range, with: $0.assumingMemoryBound(to: UInt8.self))
     }
     self[row].state = Int32(state.byteCount)
+  }
+
+  private mutating func removeOutOfLineState(at row: Int) {
+    guard self[row].state < 0 else { return }
+    var state = outOfLine[Int(~self[row].state)].take()
+    state?.retireCollections()
   }
 
   /// Moves the state out of line, and changes it in place.
