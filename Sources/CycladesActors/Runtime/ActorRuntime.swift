@@ -185,8 +185,12 @@ final class ActorRuntime {
     do {
       let bytes = taken.requests.bytes
       var input = ByteReader(bytes.rawSpan)
-      for (shard, caller) in taken.callers {
-        calls.submit(try! input.fields(2), to: shard, .task(caller))
+      var large = exchange(&taken.largeRequests, with: []).makeIterator()
+      for (shard, caller, isLarge) in taken.callers {
+        let request = try! input.fields(isLarge ? 0 : 2)
+        calls.submit(to: shard, .task(caller)) {
+          if isLarge { $0 = large.next()! } else { $0.append(request) }
+        }
       }
     }
     taken.callers.removeAll(keepingCapacity: true)
@@ -208,8 +212,7 @@ final class ActorRuntime {
         $0.call(request, on: shard) { result in own.post { _ in done.value.run(result) } }
       }
     }
-    let bytes = Reply.bytes(request.append)
-    calls.submit(bytes.rawSpan, to: shard, .closure(done))
+    calls.submit(to: shard, .closure(done), request: request.append)
   }
 
   // MARK: Workers

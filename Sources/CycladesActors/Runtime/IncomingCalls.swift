@@ -46,13 +46,23 @@ struct IncomingCalls {
     sessions[index(of: id)].slots[Int(id.slot)] = (id.sequence, work)
   }
 
-  /// False if its caller has given up, and reused the slot.
-  @discardableResult mutating func remove(_ id: CallID) -> Bool {
+  /// The index of its session, if it is the last call of its slot.
+  private func find(_ id: CallID) -> Int? {
     let (index, slot) = (index(of: id), Int(id.slot))
     guard index < sessions.count, sessions[index].id == id.session,
-      slot < sessions[index].slots.count, sessions[index].slots[slot].sequence == id.sequence
-    else { return false }
-    sessions[index].slots[slot].work = nil
+      slot < sessions[index].slots.count
+    else { return nil }
+    return sessions[index].slots[slot].sequence == id.sequence ? index : nil
+  }
+
+  func contains(_ id: CallID) -> Bool {
+    find(id).flatMap { sessions[$0].slots[Int(id.slot)].work } != nil
+  }
+
+  /// False if its caller has given up, and reused the slot.
+  @discardableResult mutating func remove(_ id: CallID) -> Bool {
+    guard let index = find(id) else { return false }
+    sessions[index].slots[Int(id.slot)].work = nil
     return true
   }
 

@@ -3,6 +3,9 @@ import CycladesState
 import CycladesTransport
 
 /// Sends calls to the leaders of their shards, again and again until each has a result.
+///
+/// A call that is sent twice must commit its result. So a leader that takes long is only asked
+/// whether it has the call.
 final class OutgoingCalls {
   enum Waiter {
     case task(ReplicaCaller)
@@ -35,7 +38,13 @@ final class OutgoingCalls {
     /// The attempts that may take effect.
     var attempts = 0
     var redirects = 0
+    /// Its last attempt or inquiry.
     var sent: (to: NodeID, at: Instant)?
+    var isInquiring = false
+    /// The node in whose window it counts, and the one for whose window it waits.
+    var occupies: NodeID?
+    var queuesFor: NodeID?
+    let index: Int
   }
 
   /// A shard's view of the calls; see `CallID.slot`.
@@ -58,6 +67,7 @@ final class OutgoingCalls {
   private var free: [Int] = []
   /// By shard.
   private var slots: [Slots]
+  private var window = SendWindow()
   /// For shards without a replica on this node: where the leader was last said to be.
   private var hints: [UInt32: NodeID] = [:]
 
@@ -80,16 +90,18 @@ final class OutgoingCalls {
   static let stopped = CallResult.failure(.interrupted, "the node has stopped")
 
   /// Gives `waiter` an encoded `CallResult`.
-  func submit(_ request: RawSpan, to shard: UInt32, _ waiter: Waiter) {
+  ///
+  /// - Parameter request: Fills an empty buffer as `Request.append` does.
+  func submit(to shard: UInt32, _ waiter: Waiter, request: (inout Reply) -> Void) {
     let index = free.popLast() ?? calls.value.count
-    if index == calls.value.count { calls.value.append(Call()) }
+    if index == calls.value.count { calls.value.append(Call(index: index)) }
     sequence += 1
     with(index) { call in
       call.shard = shard
       call.slot = slots[Int(shard)].take(for: index)
       call.sequence = sequence
       call.waiter = waiter
-      call.request.append(request)
+      request(&call.request)
       call.startedAt = runtime.reactor.now
       call.madeAt = runtime.wallClockMilliseconds
       call.attempts = 0
@@ -109,6 +121,17 @@ final class OutgoingCalls {
 
   private func send(_ call: inout Call, to chosen: NodeID? = nil) {
     guard let target = chosen ?? route(to: call.shard) else { return }
+    let isLarge =
+      call.request.byteCount >= SendWindow.callBytesMin && target != runtime.node
+      && canInquire(call)
+    if isLarge, !window.hasRoom(to: target) {
+      if exchange(&call.queuesFor, with: target) != target {
+        window.enqueue((call.index, call.sequence), for: target)
+      }
+      return
+    }
+    call.queuesFor = nil
+    call.isInquiring = false
     let isRetry = call.attempts > 0
     if isRetry { runtime.counts.retries += 1 }
     call.attempts += 1
@@ -118,6 +141,49 @@ final class OutgoingCalls {
     runtime.send(about: call.shard, to: target) {
       CallRecord.append(request.rawSpan, id, isRetry: isRetry, madeAt: call.madeAt, to: &$0)
     }
+    guard isLarge else { return }
+    call.occupies = target
+    window.noteSent(request.count, to: target)
+    inquire(&call, at: target)
+  }
+
+  /// A leader keeps no slots for the runtime's own calls.
+  private func canInquire(_ call: Call) -> Bool {
+    if case .closure = call.waiter { return false }
+    return runtime.access.allRunCurrentRelease(shard: call.shard)
+  }
+
+  private func inquire(_ call: inout Call, at target: NodeID) {
+    call.isInquiring = true
+    call.sent = (target, runtime.reactor.now)
+    let id = CallID(session: session, slot: call.slot, sequence: call.sequence)
+    runtime.send(.inquiry(id), about: call.shard, to: target)
+  }
+
+  func confirmed(_ id: CallID, in shard: UInt32, by node: NodeID) {
+    guard let index = index(of: id, in: shard), calls.value[index].sent?.to == node else { return }
+    calls.value[index].isInquiring = false
+    leaveWindow(index)
+  }
+
+  /// Sends the calls that have waited for the room.
+  private func leaveWindow(_ index: Int) {
+    guard let node = calls.value[index].occupies.take() else { return }
+    window.noteGone(calls.value[index].request.byteCount, to: node)
+    while let next = window.next(for: node) {
+      guard next.index < calls.value.count else { continue }
+      with(next.index) { call in
+        guard call.sequence == next.sequence, call.queuesFor == node else { return }
+        call.queuesFor = nil
+        send(&call)
+      }
+    }
+  }
+
+  /// Gives up waiting for the last attempt. The next tick makes another.
+  private func markUnsent(_ index: Int) {
+    calls.value[index].sent = nil
+    leaveWindow(index)
   }
 
   private func index(of id: CallID, in shard: UInt32) -> Int? {
@@ -135,17 +201,17 @@ final class OutgoingCalls {
     if case .failure(.overloaded, _, let message) = CallResult(decoding: result) {
       fail(index, .overloaded, message)
     } else {
-      calls.value[index].sent = nil
+      markUnsent(index)
     }
   }
 
   func redirected(_ id: CallID, in shard: UInt32, by node: NodeID, to leader: NodeID?, isVoid: Bool)
   {
     guard let index = index(of: id, in: shard) else { return }
+    if isVoid { calls.value[index].attempts -= 1 }
+    guard calls.value[index].sent?.to == node else { return }
+    markUnsent(index)
     with(index) { call in
-      if isVoid { call.attempts -= 1 }
-      guard call.sent?.to == node else { return }
-      call.sent = nil
       call.redirects += 1
       hints[shard] = leader ?? self.node(after: node)
       // Two nodes may name each other for a while.
@@ -175,19 +241,28 @@ final class OutgoingCalls {
         call.waiter = .slow(slow)
         caller.resume(.slow(slow))
       }
-      return hasTimedOut(call, at: now) || needsResending(call, at: now)
+      return hasTimedOut(call, at: now) || isDue(call, at: now)
     }
     for index in due {
       if hasTimedOut(calls.value[index], at: now) {
         fail(index, .timeout, "no reply within `callTimeout`: the actor is busy, or has no leader")
-        continue
-      }
-      with(index) { call in
-        // The node may be dead, and any other names the leader.
-        if let target = call.sent?.to { hints[call.shard] = node(after: target) }
-        send(&call)
+      } else if isDue(calls.value[index], at: now) {
+        followUp(index)
       }
     }
+  }
+
+  private func followUp(_ index: Int) {
+    if let target = calls.value[index].sent?.to {
+      let call = calls.value[index]
+      let mayHaveIt =
+        runtime.access.knownLeader(of: call.shard).map { $0 == target } ?? !call.isInquiring
+      if mayHaveIt, canInquire(call) { return with(index) { inquire(&$0, at: target) } }
+      // The node may be dead, and any other names the leader.
+      hints[call.shard] = node(after: target)
+      markUnsent(index)
+    }
+    with(index) { send(&$0) }
   }
 
   private func hasTimedOut(_ call: Call, at now: Instant) -> Bool {
@@ -195,7 +270,7 @@ final class OutgoingCalls {
     return now - call.startedAt >= runtime.options.callTimeout
   }
 
-  private func needsResending(_ call: Call, at now: Instant) -> Bool {
+  private func isDue(_ call: Call, at now: Instant) -> Bool {
     guard let (target, sentAt) = call.sent else { return true }
     guard target != runtime.node, now - sentAt >= .milliseconds(100) else { return false }
     return now - sentAt >= Self.resendInterval
@@ -210,6 +285,7 @@ final class OutgoingCalls {
   }
 
   func abandon() {
+    window = SendWindow()
     for index in open(where: { _ in true }) { fail(index, .interrupted, "the node has stopped") }
   }
 
@@ -221,10 +297,12 @@ final class OutgoingCalls {
   }
 
   private func release(_ index: Int) -> Waiter {
+    leaveWindow(index)
     free.append(index)
     return with(index) { call in
       slots[Int(call.shard)].free.append(call.slot)
       call.sequence = 0
+      call.queuesFor = nil
       call.request.clear(keptBytesMax: 1024)
       return call.waiter.take()!
     }

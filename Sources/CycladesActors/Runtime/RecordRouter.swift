@@ -77,6 +77,12 @@ final class RecordRouter: ShardObserver {
       runtime.calls.answered(id, in: shard, result, isFinal: isFinal)
     case .redirect(let id, let leader, let isVoid):
       runtime.calls.redirected(id, in: shard, by: sender, to: leader, isVoid: isVoid)
+    case .inquiry(let id):
+      let isPending = runtime.term(of: shard)?.has(id) == true
+      runtime.send(
+        isPending ? .pending(id) : .redirect(id, leader: nil, isVoid: false), about: shard,
+        to: sender)
+    case .pending(let id): runtime.calls.confirmed(id, in: shard, by: sender)
     case .probe(let path, let turn):
       if let leader = runtime.leader(of: shard) {
         return DeadlockProbe(path: path, run: turn).arrive(at: leader, runtime)

@@ -6,13 +6,14 @@ import CycladesTransport
 final class RuntimeHandle: Sendable {
   /// The calls that arrive before the reactor looks, for which there is one mailbox post.
   struct Inbox {
-    var callers: [(shard: UInt32, caller: ReplicaCaller)] = []
-    /// What `Request.append` has written for each.
+    var callers: [(shard: UInt32, caller: ReplicaCaller, isLarge: Bool)] = []
+    /// What `Request.append` has written for each. The reactor does not copy the large ones.
     var requests = Reply()
+    var largeRequests: [Reply] = []
 
     /// Resumes the tasks, because the runtime has ended.
     func drop() {
-      for (_, caller) in callers { caller.resume(.reply(OutgoingCalls.stopped.encoded)) }
+      for (_, caller, _) in callers { caller.resume(.reply(OutgoingCalls.stopped.encoded)) }
     }
   }
 
@@ -34,9 +35,14 @@ final class RuntimeHandle: Sendable {
   }
 
   func submit(_ request: Request, to shard: UInt32, _ caller: ReplicaCaller) {
+    var large = request.invocation.byteCount < SendWindow.callBytesMin ? nil : Reply()
+    if large != nil {
+      large!.reserve(request.invocation.byteCount + 2 * ActorOptions.keyBytesMax)
+      request.append(to: &large!)
+    }
     let isFirst = inbox.withLock {
-      request.append(to: &$0.requests)
-      $0.callers.append((shard, caller))
+      if let large { $0.largeRequests.append(large) } else { request.append(to: &$0.requests) }
+      $0.callers.append((shard, caller, large != nil))
       return $0.callers.count == 1
     }
     if isFirst { mailbox.post(onCalls, orDropped: onDrop) }

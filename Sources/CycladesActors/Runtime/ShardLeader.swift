@@ -17,7 +17,7 @@ final class ShardLeader {
   private(set) var hasResigned = false
   private let runtime: ActorRuntime
   private let relay: MessageRelay
-  private var calls = IncomingCalls()
+  private(set) var calls = IncomingCalls()
   private var hasNewEvents = false
 
   /// A message that was only near a crash is set aside after this many.

@@ -32,6 +32,9 @@ final class ShardTerm {
     machine?.state.isUpgraded == false && runtime.access.allRunCurrentRelease(shard: shard)
   }
 
+  /// Whether a call is in progress. Before the epoch, a lost one is left to the next inquiry.
+  func has(_ id: CallID) -> Bool { leader?.calls.contains(id) ?? !early.isEmpty }
+
   func postpone(_ record: RawSpan, _ id: CallID, from origin: NodeID) {
     early.append((id, origin, [UInt8](copying: record)))
     claimIfNeeded()

@@ -13,6 +13,10 @@ enum NodeMessage: Sendable {
   case feeds(ActorAddress, bottleneck: ActorAddress)
   /// A call that an actor's method awaits has fed a full mailbox.
   case callFed(ActorAddress, bottleneck: ActorAddress)
+  /// Asks whether a call is in progress, which the node confirms as `pending`, or else redirects.
+  /// Sent only when no node runs release 0.3.0.
+  case inquiry(CallID)
+  case pending(CallID)
 
   /// Release 0.3.0 ignores such a message, and the rest of its frame.
   var endsFrame: Bool {
@@ -35,6 +39,12 @@ enum NodeMessage: Sendable {
     case .redirect(let id, let leader, let isVoid):
       begin(2, id, isVoid)
       output.append(littleEndian: leader?.rawValue ?? 0)
+    case .inquiry(let id):
+      output.append(UInt8(6))
+      id.append(to: &output)
+    case .pending(let id):
+      output.append(UInt8(7))
+      id.append(to: &output)
     case .probe(let path, let turn):
       output.append(UInt8(3))
       output.append(littleEndian: turn)
@@ -61,6 +71,8 @@ enum NodeMessage: Sendable {
       self = .probe(path: path, turn: turn)
     case 4: self = try .feeds(ActorAddress(from: &input), bottleneck: ActorAddress(from: &input))
     case 5: self = try .callFed(ActorAddress(from: &input), bottleneck: ActorAddress(from: &input))
+    case 6: self = .inquiry(try CallID(from: &input))
+    case 7: self = .pending(try CallID(from: &input))
     default: throw ReplicationError(.incompatibleVersion, "the kind \(kind) is unknown")
     }
   }
