@@ -33,13 +33,12 @@ extension SmallBytes {
   mutating func append(field: SmallBytes) {
     let (start, size) = (count, UInt32(field.count).littleEndian)
     let end = start + 4 + field.count
-    func fill(_ target: UnsafeMutableRawBufferPointer) {
-      unsafe target.storeBytes(of: size, toByteOffset: start, as: UInt32.self)
-      let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: target[(start + 4)...])
-      field.withBytes { unsafe $0.withUnsafeBytes { unsafe rest.copyMemory(from: $0) } }
-    }
     if case .short(var words, _) = self, end <= MemoryLayout.size(ofValue: words) {
-      unsafe withUnsafeMutableBytes(of: &words, fill)
+      unsafe withUnsafeMutableBytes(of: &words) { target in
+        unsafe target.storeBytes(of: size, toByteOffset: start, as: UInt32.self)
+        let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: target[(start + 4)...])
+        field.withBytes { unsafe $0.withUnsafeBytes { unsafe rest.copyMemory(from: $0) } }
+      }
       self = .short(words, byteCount: UInt8(end))
       return
     }
@@ -51,8 +50,8 @@ extension SmallBytes {
       withBytes { all.append(copying: $0) }
     }
     self = .empty
-    all.append(contentsOf: repeatElement(0, count: end - start))
-    unsafe all.withUnsafeMutableBytes(fill)
+    unsafe withUnsafeBytes(of: size) { unsafe all.append(contentsOf: $0) }
+    field.withBytes { all.append(copying: $0) }
     self = .shared(all, 0..<end)
   }
 }

@@ -1,5 +1,6 @@
 import CycladesReplicated
 import CycladesState
+import CycladesTransport
 import DequeModule
 
 /// Collects a leader's records into batches, and holds back all that depends on a batch until it has
@@ -31,8 +32,11 @@ final class OutputGate {
   private var open: Batch?
   private var spares: [Batch] = []
   private var flight = Flight.none
+  private var lingersUntil: Instant?
   /// Whether all uncommitted records go into the log in format 2.
   private(set) var isUpgraded: Bool
+
+  private static let lingerTime = Duration.milliseconds(1)
 
   // Made once, because a closure is an allocation.
   private lazy var onReply: ShardAccess.Completion = { [weak self] in
@@ -82,7 +86,11 @@ final class OutputGate {
   }
 
   /// Holds the work until all records so far have committed, and the epoch is confirmed.
-  func hold(_ work: Work) { current.works.append(work) }
+  func hold(_ work: Work) {
+    current.works.append(work)
+    if lingersUntil != nil { runtime.wake(shard) }
+  }
+
   func hold(_ completion: @escaping (Bool) -> Void) { current.completions.append(completion) }
 
   // MARK: Committing
@@ -113,8 +121,18 @@ final class OutputGate {
     if !isUpgraded, flight == .none { isUpgraded = replica?.isUpgraded == true }
   }
 
-  func proposeNext() {
+  /// - Parameter expectsWork: Whether methods are running. A batch with only deliveries then waits
+  ///   briefly for them, or a busy actor's commits would get only every second batch.
+  func proposeNext(expectsWork: Bool) {
     guard flight == .none, let batch = batches.first else { return }
+    if expectsWork, batch.works.isEmpty, open === batch {
+      if lingersUntil == nil {
+        lingersUntil = runtime.reactor.now + Self.lingerTime
+        runtime.reactor.schedule(after: Self.lingerTime) { [runtime, shard] in runtime.wake(shard) }
+      }
+      if runtime.reactor.now < lingersUntil! { return }
+    }
+    lingersUntil = nil
     if open === batch { open = nil }
     flight = .waiting
     if batch.command.byteCount == 0 {

@@ -85,7 +85,7 @@ final class ShardLeader {
       calls.remove($0.call!.id)
       runtime.slots.release($0)
     }
-    if isCurrent { gate.proposeNext() } else { resign() }
+    if isCurrent { gate.proposeNext(expectsWork: !scheduler.isIdle) } else { resign() }
   }
 
   // MARK: Arrivals
