@@ -31,6 +31,8 @@ final class PeerListener: Endpoint, FrameViewer {
 
   func stop() {
     listener?.close()
+    // Its handler retains the host.
+    clients = nil
     for connection in connections { host.reactor.close(connection, flush: false) }
   }
 

@@ -87,6 +87,7 @@ extension ReplicaHost {
 
   /// Accepts clients on the peer port, for the groups below `groupCount`.
   package func serveClients(groupCount: Int, _ handler: @escaping ClientGateway.Handler) {
+    if isStopping { return }
     peerDirectory.serve(
       ClientGateway(reactor, cluster: cluster, groupCount: groupCount, handler: handler))
   }
