@@ -228,12 +228,12 @@ let package = Package(
         deque, lifecycle,
       ]),
     library(
-      "CycladesSharding", ["CycladesTransport", "CycladesPaxos", "CycladesReplication", logging]),
+      "CycladesOperations", ["CycladesTransport", "CycladesPaxos", "CycladesReplication", logging]),
     library(
       "CycladesReplicated",
       [
         "CycladesStateMachine", "CycladesState", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", "CycladesSharding", "CycladesRing", logging, lifecycle,
+        "CycladesReplication", "CycladesOperations", "CycladesRing", logging, lifecycle,
       ]),
     library(
       "CycladesActors",
@@ -261,7 +261,7 @@ let package = Package(
       "CycladesServer",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesSharding", "CycladesStore", "CycladesStatus", "CycladesSupport", logging, deque,
+        "CycladesOperations", "CycladesStore", "CycladesStatus", "CycladesSupport", logging, deque,
         lifecycle,
       ]),
     library(
@@ -349,7 +349,8 @@ let package = Package(
       "CycladesServer",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
-        "CycladesClient", "CycladesSharding", "CycladesSupport", "CycladesStatus", logging, tracing,
+        "CycladesClient", "CycladesOperations", "CycladesSupport", "CycladesStatus", logging,
+        tracing,
         inMemoryTracing,
       ]),
     tests("CycladesClient"),

@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplication
 public import CycladesState
@@ -41,12 +42,14 @@ extension Replicated {
           link: link, cursor: TrapReport.cursor()
         ) { configuration.logger.warning("\($0)") })
     }
-    replica.serveClients(ClientGateway.handler([replica.calls], CommandCoder<State>()))
+    let services = NodeServices()
+    replica.serveClients(ClientGateway.handler([replica.calls], CommandCoder<State>(), services))
     let relay = Task.detached {
       for await now in replica.leadership {
         link.leadershipChanged(leader: now.leader, token: now.token.map(FencingToken.init))
         link.events.setRemoval(now.isRemoved ? .removal : nil)
       }
+      services.removeAll()
       link.finish(replica.failure)
     }
     return Replicated(

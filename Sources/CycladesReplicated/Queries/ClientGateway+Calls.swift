@@ -1,13 +1,17 @@
+import CycladesOperations
 import CycladesReplication
 import CycladesState
 
 extension ClientGateway {
   /// Passes the requests of clients to a node's reactors, each of which has every *n*th group.
-  static func handler<State>(_ sinks: [any CallSink], _ coder: CommandCoder<State>) -> Handler {
+  static func handler<State>(
+    _ sinks: [any CallSink], _ coder: CommandCoder<State>, _ services: NodeServices
+  ) -> Handler {
     { request in
       let (sink, group) = (sinks[Int(request.group) % sinks.count], request.group)
       do throws(ReplicationError) {
         if !request.isWrite {
+          if let reply = try await services.reply(to: request.bytes) { return .success(reply) }
           return .success(try await sink.call(.leaderRead, request.bytes, group: group))
         }
         if CallKeys.isTooOld(madeAt: request.madeAt, now: request.receivedAt) {

@@ -1,3 +1,4 @@
+package import CycladesOperations
 public import CycladesPaxos
 import CycladesReplication
 public import CycladesState
@@ -29,6 +30,7 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   @usableFromInline let coder = CommandCoder<State>()
   /// Of this node's replicas, by shard.
   let replicas: [ReplicaEvents]
+  package let services = NodeServices()
 
   init(
     node: NodeID, _ settings: ShardSettings, _ threads: [ShardThread<State>],
@@ -39,12 +41,13 @@ public final class Sharded<State: ReplicatedState>: Sendable {
     self.settings = settings
     self.threads = threads
     sinks = threads.map(\.queue)
-    let clients = ClientGateway.handler(sinks, coder)
+    let clients = ClientGateway.handler(sinks, coder, services)
     for thread in threads {
       thread.post { $0.host.serveClients(groupCount: settings.shards, clients) }
     }
-    Task.detached {
+    Task.detached { [services] in
       let failure = await threads[0].finished()
+      services.removeAll()
       for replica in replicas { replica.finish(failure) }
     }
   }

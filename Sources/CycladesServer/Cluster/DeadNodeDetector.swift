@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesSharding
+import CycladesOperations
 import CycladesStore
 import CycladesTransport
 

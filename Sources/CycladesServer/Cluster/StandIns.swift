@@ -1,4 +1,4 @@
-import CycladesSharding
+import CycladesOperations
 import CycladesPaxos
 import CycladesRing
 import CycladesStore

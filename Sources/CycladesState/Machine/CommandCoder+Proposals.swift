@@ -1,17 +1,5 @@
 public import CycladesStateMachine
 
-extension CallSink {
-  /// Submits a command or query, and returns the machine's reply.
-  package nonisolated(nonsending) func call(
-    _ kind: ReplicaCall.Kind, _ bytes: [UInt8], group: UInt32,
-    _ attachment: ReplicaCall.Attachment = .none
-  ) async throws(ReplicationError) -> [UInt8] {
-    try await ReplicaCaller.wait {
-      submit(ReplicaCall(kind, group: group, attachment, for: $0), bytes.rawSpan)
-    }.withBytes { [UInt8](copying: $0) }
-  }
-}
-
 extension CommandCoder {
   package nonisolated(nonsending) func propose(
     _ command: State.Command, _ key: IdempotencyKey, group: UInt32 = 0, in sink: any CallSink

@@ -48,6 +48,16 @@
 extension CallSink {
   @usableFromInline package var isClosed: Bool { false }
   @usableFromInline package var allRunCurrentRelease: Bool { true }
+
+  /// Submits a command or query, and returns the machine's reply.
+  package nonisolated(nonsending) func call(
+    _ kind: ReplicaCall.Kind, _ bytes: [UInt8], group: UInt32,
+    _ attachment: ReplicaCall.Attachment = .none
+  ) async throws(ReplicationError) -> [UInt8] {
+    try await ReplicaCaller.wait {
+      submit(ReplicaCall(kind, group: group, attachment, for: $0), bytes.rawSpan)
+    }.withBytes { [UInt8](copying: $0) }
+  }
 }
 
 /// The rest of the wait of a call that takes long, which a cancellation can end.

@@ -1,6 +1,6 @@
 import CycladesPaxos
 import CycladesReplication
-import CycladesSharding
+import CycladesOperations
 import CycladesStore
 import CycladesTransport
 import Logging

@@ -1,7 +1,7 @@
 import CycladesPaxos
 import Testing
 
-@testable import CycladesSharding
+@testable import CycladesOperations
 
 @Suite("Shard moves")
 struct ShardMoveTests {

@@ -1,4 +1,4 @@
-import CycladesSharding
+import CycladesOperations
 import CycladesSupport
 import CycladesPaxos
 import CycladesReplication

@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesSharding
+import CycladesOperations
 import CycladesTransport
 
 /// Gives the replicas of dead nodes to the nodes that would get them if those were removed.
