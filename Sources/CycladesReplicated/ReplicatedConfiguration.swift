@@ -58,6 +58,9 @@ public struct ReplicatedConfiguration: Sendable {
   public var acceptsChangedResults = false
   /// Mutual TLS between the nodes; `nil` for none. It needs the package trait `TLS`.
   public var tls: TLS?
+  /// The `HOST:PORT` on which the node serves `/livez`, `/readyz`, `/metrics` and a live page; `nil`
+  /// for none. It uses ``tls``, and needs the package trait `HTTP`.
+  public var http: String?
   /// Receives the node's log messages.
   public var logger = Logger(label: "cyclades")
 
@@ -99,6 +102,13 @@ public struct ReplicatedConfiguration: Sendable {
     for (peer, address) in peers.sorted(by: { $0.key < $1.key }) {
       try ReplicationError.check(address: address, field: "peers[\(peer)]")
     }
+    if let http { try ReplicationError.check(address: http, field: "http") }
+    #if !HTTP
+      try require(
+        http == nil,
+        "`http` needs the package trait HTTP: add `traits: [\"HTTP\"]` to the dependency on "
+          + "Cyclades, and install libmicrohttpd-dev")
+    #endif
     if let founders {
       try require(
         (1...Membership.limit).contains(founders.count) && Set(founders).count == founders.count

@@ -1,0 +1,39 @@
+import ArgumentParser
+import CycladesReplication
+import CycladesTransport
+import Logging
+
+/// The option `--app`, with which a command addresses a Swift app through its peer port.
+struct AppConnection: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      """
+      The cluster name of a Swift app. --connect is then the peer address of a node, or several \
+      with commas. With TLS, set $CYCLADES_TLS_ROOTS, and $CYCLADES_TLS_CERTIFICATE and \
+      $CYCLADES_TLS_KEY to a certificate that the nodes accept.
+      """, valueName: "name"))
+  var app: String?
+
+  /// Connects to one of the nodes that `--connect` names; `nil` without `--app`.
+  ///
+  /// - Parameter timeout: For connecting, and for each request.
+  func open(_ connect: String, timeout: Duration = .seconds(10)) async throws -> ClientLink? {
+    guard let app else { return nil }
+    guard (1...255).contains(app.utf8.count) else {
+      throw ValidationError("--app: a cluster name has 1 to 255 bytes")
+    }
+    let addresses = connect.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+    for address in addresses { try ReplicationError.check(address: address, field: "--connect") }
+    let tls = try environmentTLS()
+    do {
+      return try await ClientLink(
+        cluster: app, addresses: addresses, tls: tls, timeout: timeout,
+        logger: Logger(label: "cyclades") { _ in SwiftLogNoOpLogHandler() })
+    } catch {
+      throw CommandFailure(
+        "\(error.message). Check that --app is the cluster's name and --connect a peer address. "
+          + "With TLS, set CYCLADES_TLS_ROOTS, and CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY "
+          + "to a certificate that the nodes accept")
+    }
+  }
+}
