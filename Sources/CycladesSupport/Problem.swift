@@ -2,8 +2,8 @@
 package struct Problem: Encodable, Sendable {
   package enum Severity: String, Encodable, Sendable { case critical, warning }
 
-  let severity: Severity
-  let text: String
+  package let severity: Severity
+  package let text: String
 
   package init(_ severity: Severity, _ text: String) {
     (self.severity, self.text) = (severity, text)

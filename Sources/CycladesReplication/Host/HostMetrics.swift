@@ -6,7 +6,6 @@ package struct HostMetrics: Sendable {
   fileprivate struct Member: Sendable {
     let status: GroupStatus
     let hasLeader: Bool
-    let reachesQuorum: Bool
     let lag: Int
   }
 
@@ -19,27 +18,49 @@ package struct HostMetrics: Sendable {
   package let peers: [NodeID: Bool]
   fileprivate let tls: TLS?
 
-  /// Whether every group with a replica here has a leader, and a quorum that this node can reach.
-  package var hasQuorum: Bool { members.allSatisfy { $0.hasLeader && $0.reachesQuorum } }
+  /// See `ReplicaHost.hasQuorum`.
+  package let hasQuorum: Bool
 
   /// Call on the host's reactor.
   package init(_ host: ReplicaHost) {
     let reachable = Set(host.connected + [host.node])
     var peers: [NodeID: Bool] = [:]
     members = host.heldGroups.compactMap { status in
-      guard let core = host.member(Int(status.id))?.core, let membership = status.membership,
-        status.members.contains(host.node)
+      guard let core = host.member(Int(status.id))?.core, status.members.contains(host.node)
       else { return nil }
       for peer in status.members where peer != host.node { peers[peer] = reachable.contains(peer) }
-      let votes = membership.members.count { $0.kind.votes && reachable.contains($0.id) }
       return Member(
         status: status, hasLeader: core.leader.map(reachable.contains) ?? false,
-        reachesQuorum: votes >= membership.quorum, lag: Int(core.lag))
+        lag: Int(core.lag))
     }
     self.peers = peers
+    hasQuorum = host.hasQuorum
     (counters, log, disk) = (host.counters, host.logStatus, host.snapshots.space)
     fsyncTimes = host.storage.counters.writeTimes
     tls = host.reactor.ownFrameTLS
+  }
+}
+
+extension ReplicaHost {
+  /// Whether every group with a replica here has a leader, and a quorum that this node can reach.
+  package var hasQuorum: Bool {
+    func isReachable(_ other: NodeID) -> Bool { other == node || peerDirectory.isConnected(other) }
+    return held.allSatisfy { group in
+      guard let replica = member(group),
+        replica.core.schedule.newest.members.contains(where: { $0.id == node })
+      else { return true }
+      let membership = replica.core.schedule.current
+      return replica.core.leader.map(isReachable) == true
+        && membership.members.count { $0.kind.votes && isReachable($0.id) } >= membership.quorum
+    }
+  }
+
+  /// The app version that a node's release declares; `nil` if it is not connected.
+  package func declaredAppVersion(of node: NodeID) -> Int? { appAnnouncement(of: node)?.version }
+
+  /// Whether a peer is known to run its app on Cyclades 0.3.0 or earlier.
+  package func runsOlderRelease(_ peer: NodeID) -> Bool {
+    compatibility(of: peer)?.supportedVersion ?? .max < AppSettings.clusterVersion
   }
 }
 

@@ -27,4 +27,12 @@ extension ReplicaHost {
       notify(notice, to: peer)
     }
   }
+
+  func received(notice: RawSpan, from peer: NodeID) {
+    if let marker = noticeHandler?.marker, notice.littleEndianInteger(as: UInt8.self) == marker {
+      noticeHandler?.handle([UInt8](copying: notice), peer)
+    } else {
+      delegate?.noticed(notice, from: peer)
+    }
+  }
 }

@@ -68,7 +68,7 @@ extension ReplicaHost {
     case .request: return receivedRequest(ByteSlice(retained()).slice(body), from: peer, group)
     case .reply: complete(remote: header, frame.extracting(body), group)
     case .query: receivedQuery(header, ByteSlice(retained()).slice(body), from: sender, group)
-    case .notice: delegate?.noticed(frame.extracting(body), from: peer)
+    case .notice: received(notice: frame.extracting(body), from: peer)
     case .hello: if case .failure = acceptHello(retained()) { return false }
     case .pulse: receivedHeartbeat(header, from: peer)
     case .snapshotHead, .snapshotPart, .snapshotEnd, .snapshotOffer, .snapshotPull:

@@ -52,6 +52,8 @@ public final class ReplicaHost {
   package var expectedMembers: ((UInt32) -> [NodeID])?
   /// Whether peers that share no group with this node get only slow heartbeats.
   package var hasSparseHeartbeats = false
+  /// Takes the broadcasts that begin with `marker`, in place of the delegate.
+  package var noticeHandler: (marker: UInt8, handle: ([UInt8], NodeID) -> Void)?
   var forwarders: [RequestForwarder] = []
   private(set) var peerDirectory: PeerDirectory!
   var clock: ClusterClock

@@ -4,6 +4,13 @@ extension Replica {
   /// `nil` when the replica has stopped.
   package func metrics() async -> HostMetrics? { await withCore { HostMetrics($0.host) } }
 
+  /// Returns the result of `body` on the reactor's thread; `nil` when the replica has stopped.
+  package func inspectHost<Value: Sendable>(_ body: @escaping @Sendable (ReplicaHost) -> Value)
+    async -> Value?
+  {
+    await withCore { body($0.host) }
+  }
+
   #if Metrics
     /// Exports this node's metrics to swift-metrics, until the task is cancelled or the node stops.
     ///

@@ -2,6 +2,7 @@ import CycladesStatus
 import CycladesPaxos
 import CycladesReplication
 import CycladesStore
+import CycladesSupport
 import CycladesTransport
 
 /// Builds the reply to CYCLADES STATUS from the reports of a node's reactors.

@@ -1,5 +1,6 @@
 import CycladesReplication
 import CycladesStore
+import CycladesSupport
 
 /// The memory of a node, as INFO and MEMORY show it. All sizes are in bytes.
 struct MemoryFigures {

@@ -1,5 +1,6 @@
 import CycladesReplication
 import CycladesStore
+import CycladesSupport
 package import CycladesTransport
 
 /// One node's figures and users at one moment, for use off its reactors.
@@ -79,10 +80,7 @@ package struct NodeSample: Sendable {
     if let limit = report.memory?.limitBytes {
       set.gauge("memory_limit_bytes", "The limit on keys and values.", limit)
     }
-    set.gauge("memory_resident_bytes", "The resident size of the process.", residentBytes())
-    let time = processorTime()
-    set.counter(
-      "cpu_seconds_total", "The CPU time of the process.", microseconds: time.own + time.system)
+    set.addProcessUsage()
     return set
   }
 

@@ -26,6 +26,7 @@ package final class ReplicaLink<State: ReplicatedState>: Sendable {
   package func finish(_ failure: ReplicationError? = nil) { events.finish(failure) }
 
   var status: Signal<ReplicaEvents.Status> { events.status }
+  package var isFinished: Bool { status.value.isFinished }
 
   // MARK: Changes
 

@@ -1,7 +1,7 @@
 /// The current values of metrics, in Prometheus' data model. Names get the prefix `cyclades_`.
 ///
 /// Add the samples of one name consecutively. Label values must come from a fixed set, never from
-/// users: they are not escaped, and each makes a time series.
+/// users: each makes a time series.
 package struct MetricSet: Sendable {
   package typealias Labels = [(String, String)]
 
@@ -13,8 +13,14 @@ package struct MetricSet: Sendable {
     package let value: Double
 
     package var series: String {
-      labels.isEmpty
-        ? name : "\(name){\(labels.map { "\($0)=\"\($1)\"" }.joined(separator: ","))}"
+      if labels.isEmpty { return name }
+      let pairs = labels.map { label, value in
+        let escaped = value.unicodeScalars.map {
+          $0 == "\n" ? "\\n" : $0 == "\\" || $0 == "\"" ? "\\\($0)" : String($0)
+        }
+        return "\(label)=\"\(escaped.joined())\""
+      }
+      return "\(name){\(pairs.joined(separator: ","))}"
     }
   }
 
