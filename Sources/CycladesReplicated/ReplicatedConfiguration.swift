@@ -63,6 +63,8 @@ public struct ReplicatedConfiguration: Sendable {
   public var http: String?
   /// Receives the node's log messages.
   public var logger = Logger(label: "cyclades")
+  /// Replaces `State.appVersion` for actors, whose state is built in.
+  package var appVersion: Int?
 
   /// Makes a configuration with the defaults, which suit nodes in one data centre.
   public init(cluster: String, node: NodeID, peers: [NodeID: String], directory: String) {

@@ -85,9 +85,11 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     try options.validate()
     let types = try ActorTypes(actors)
     try await types.checkMethods()
+    var versioned = configuration
+    versioned.appVersion = options.appVersion
     let sharded = try await Sharded.start(
       ActorShard(), shards: options.shards, replicationFactor: options.replicationFactor,
-      configuration)
+      versioned)
     let runtimes: [RuntimeHandle]
     do {
       if options.checksTimers { try await types.checkTimers(of: sharded, shards: options.shards) }

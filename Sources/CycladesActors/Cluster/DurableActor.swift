@@ -64,6 +64,12 @@ extension DurableActor {
   /// The key of this actor.
   public nonisolated var key: String { id.key }
 
+  /// The app version that this actor's shard has reached. It rises to ``ActorOptions/appVersion`` once
+  /// all nodes declare that, and earlier releases are refused from then on.
+  ///
+  /// It is constant during a method. A task that no method has started reads 1.
+  public var appVersionInForce: Int { Int(Turn.current?.appVersion ?? 1) }
+
   /// Sends a message that takes effect exactly once if the current method commits, and otherwise
   /// never. Messages from one actor to another run in the order of their sending.
   ///

@@ -30,7 +30,9 @@ public final class InMemoryActors: Sendable {
     let thread = try ReactorThread.start(name: "actors", logger: logger) { _ in }
     let runtime = try await thread.executor.withReactor {
       RuntimeHandle(
-        ActorRuntime(MemoryShard($0), options, commandBytesMax: 16 << 20, logger: logger))
+        ActorRuntime(
+          MemoryShard($0, appVersion: options.appVersion), options, commandBytesMax: 16 << 20,
+          logger: logger))
     }
     let backend = ActorCluster.Backend(stop: { thread.stop() }, finished: thread.finished)
     cluster = ActorCluster(node: 1, types, options, [runtime], backend)
@@ -73,10 +75,11 @@ private final class MemoryShard: ShardAccess {
   private(set) var time: UInt64 = 0
   private var slot: UInt64 = 0
   private var held: [([UInt8], Completion)]?
-  private let machine = TypedMachine(ActorShard())
+  private let machine: TypedMachine<ActorShard>
 
-  init(_ reactor: Reactor) {
+  init(_ reactor: Reactor, appVersion: Int) {
     self.reactor = reactor
+    machine = TypedMachine(ActorShard(), appVersion: appVersion)
     machine.effects.onEvent = { [unowned self] in observer?.eventsChanged(in: 0) }
   }
 

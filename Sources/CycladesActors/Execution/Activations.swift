@@ -20,6 +20,7 @@ final class Activation: @unchecked Sendable {
     var runsAhead = false
     var refusals: Refusals?
     var allowsDeltas = false
+    var appVersion: Int32 = 1
     /// For the result, the state and the effects of one method.
     var commitBytesMax = 0
   }

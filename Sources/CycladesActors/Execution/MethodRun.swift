@@ -49,6 +49,7 @@ final class MethodRun: @unchecked Sendable {
     // A task that has outlived its method keeps that turn.
     if !isKnownUniquelyReferenced(&turn) { turn = Turn() }
     turn.begin(activation.actor, callers: work.callers)
+    turn.appVersion = rules.appVersion
     work.activation = activation
     self.work = work
     self.number = number

@@ -6,6 +6,9 @@ public struct ActorOptions: Sendable {
   public var shards = 32
   /// The nodes that hold each shard. The same on all nodes, and never changed.
   public var replicationFactor = 3
+  /// The version of this release, from 1. Raise it when a release stores or sends something that the
+  /// previous one cannot read, and have that wait for ``DurableActor/appVersionInForce``.
+  public var appVersion = 1
   /// How long a caller waits, through failovers, before its call fails; at most 30 minutes.
   public var callTimeout = Duration.seconds(60)
   /// How long a method may run. Then its task is cancelled, and its changes are discarded.
@@ -39,6 +42,12 @@ public struct ActorOptions: Sendable {
   public init() {}
 
   func validate() throws(ReplicationError) {
+    guard (1...Int(Int32.max)).contains(appVersion) else {
+      throw ReplicationError(
+        .badConfiguration,
+        "`ActorOptions.appVersion` is \(appVersion), but must be between 1 and \(Int32.max) "
+          + "(not done)")
+    }
     let isValid: KeyValuePairs<String, Bool> = [
       "callTimeout": callTimeout > .zero && callTimeout <= CallKeys.timeoutMax,
       "methodTimeout": methodTimeout > .zero, "idleTimeout": idleTimeout > .zero,

@@ -25,6 +25,7 @@ final class Turn: @unchecked Sendable {
 
   private(set) var actor = ActorAddress(type: "", key: "")
   var method = ""
+  var appVersion: Int32 = 1
   /// The actors whose methods wait for this one, outermost first.
   private(set) var callers: [ActorAddress] = []
   private let storage = Lock(Storage())

@@ -7,6 +7,7 @@ final class Scheduler {
   private let runtime: ActorRuntime
   private let shard: UInt32
   private let epoch: UInt64
+  private var appVersion: Int32
   private var activations: Activations
   private var ready: [Activation] = []
   /// Those with a message that waits to be retried.
@@ -23,6 +24,7 @@ final class Scheduler {
     self.shard = shard
     self.runtime = runtime
     epoch = machine.state.epoch
+    appVersion = Int32(machine.appVersion)
     activations = Activations(seed: runtime.reactor.random(), at: runtime.reactor.now)
     wakeAllRecipients(machine)
   }
@@ -92,6 +94,7 @@ final class Scheduler {
   }
 
   func tick(activationsMax: Int) {
+    if let machine = runtime.access.machine(of: shard) { appVersion = Int32(machine.appVersion) }
     let now = runtime.reactor.now
     for activation in backingOff {
       if activation.retries.dueAt ?? now <= now { wake(activation) }
@@ -153,7 +156,7 @@ final class Scheduler {
       }
       activation.rules = .init(
         runsCalls: runsCalls, runsAhead: runsAhead, refusals: refusals,
-        allowsDeltas: isUpgraded,
+        allowsDeltas: isUpgraded, appVersion: appVersion,
         commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count)
       activation.prefersMessage = runsCalls
       activation.isRunning = true

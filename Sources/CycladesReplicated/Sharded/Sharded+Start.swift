@@ -50,7 +50,8 @@ extension Sharded {
     }
     let agreed = try settings(founders ?? Array(configuration.peers.keys))
     var host = try agreed.applied(
-      to: resolved.host(founders: agreed.founders), appVersion: State.appVersion,
+      to: resolved.host(founders: agreed.founders),
+      appVersion: configuration.appVersion ?? State.appVersion,
       acceptsChangedResults: configuration.acceptsChangedResults)
     if let check = agreed.foundingCheck(host, names: configuration.peers) {
       host.isJoining = try await check.mustJoin(reactor: resolved.reactor, logger: logger)

@@ -44,7 +44,7 @@ package protocol AppMachine: HaltingMachine {
 /// What a host knows of the app whose state it replicates.
 package struct AppSettings: Sendable {
   /// The version that this release declares.
-  var version: Int
+  package var version: Int
   /// The groups below this number have an `AppMachine`, and all begin with the same state.
   var groupCount: Int
   var acceptsChangedResults: Bool

@@ -11,6 +11,8 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   @safe @exclusivity(unchecked) package private(set) var failure: ReplicationError?
   /// The app version that the log has reached.
   @safe @exclusivity(unchecked) package private(set) var appVersion: Int
+  /// The highest app version that this release runs.
+  package var releaseVersion = State.appVersion
   /// The size of the state when it was last encoded or decoded, or a lower bound of it.
   package private(set) var encodedByteCount = 0
   /// Whether `restore` only collects a snapshot, which `finishRestoring` then decodes.
@@ -277,11 +279,11 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   /// Continues at a version that the log has set.
   package func begin(appVersion version: Int) {
     guard failure == nil else { return }
-    guard version <= State.appVersion else {
+    guard version <= releaseVersion else {
       return halt(
         ReplicationError(
           .incompatibleVersion,
-          "\(Self.tooOld(for: version)). This replica has stopped, and its data is intact: start "
+          "\(tooOld(for: version)). This replica has stopped, and its data is intact: start "
             + "it with a later release (not done here, unknown on other replicas)"))
     }
     appVersion = version
@@ -290,8 +292,9 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     digestState()
   }
 
-  private static func tooOld(for version: Int) -> String {
-    "the group is at app version \(version), but `\(State.self).appVersion` is \(State.appVersion)"
+  private func tooOld(for version: Int) -> String {
+    let setting = runsAppCode ? "`\(State.self).appVersion`" : "this node's `appVersion`"
+    return "the group is at app version \(version), but \(setting) is \(releaseVersion)"
   }
 
   package func halt(_ error: ReplicationError) { failure = failure ?? error }
@@ -299,6 +302,13 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   package func replaceState(with encoded: [UInt8]) throws {
     state = try stateCodec.decode(encoded)
     encodedByteCount = encoded.count
+  }
+
+  /// Changes the state outside the log, for the first snapshot of a new history.
+  package func amend(_ change: (inout State) -> Void) {
+    effects.beginRecording()
+    defer { effects.endRecording() }
+    change(&state)
   }
 
   // MARK: Snapshots
@@ -335,8 +345,8 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   package func restore(_ part: RawSpan) throws {
     if incoming == nil {
       let header = try SnapshotHeader(part)
-      guard header.appVersion <= State.appVersion else {
-        throw StateCodingError(Self.tooOld(for: header.appVersion))
+      guard header.appVersion <= releaseVersion else {
+        throw StateCodingError(tooOld(for: header.appVersion))
       }
       incoming = (header, [])
       incoming?.bytes.reserveCapacity(Int(min(header.totalByteCount, 1 << 32)))

@@ -61,6 +61,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
         initial, appVersion: 1, runner: runner, skipping: skipped,
         cursor: reactor.isSimulated ? nil : TrapReport.cursor()
       ) { logger.warning("\($0)", metadata: ["group": "\(group)"]) }
+      machine.releaseVersion = configuration.app?.version ?? State.appVersion
       machine.effects.onEvent = {
         if group < replicas.count { replicas[Int(group)].eventsChanged() }
         owner.node?.observer?.eventsChanged(in: group)
