@@ -173,23 +173,3 @@ enum UserChange {
     return new
   }
 }
-
-extension Command {
-  /// Whether an administrative request may have a password among its arguments, including those
-  /// that only Redis accepts.
-  func mayCarryPassword(_ arguments: borrowing Arguments) -> Bool {
-    guard arguments.count > 2 else { return false }
-    switch name {
-    case "acl": return arguments.equals(1, "SETUSER") || arguments.equals(1, "DRYRUN")
-    case "sentinel": return arguments.equals(1, "SET") || arguments.equals(1, "CONFIG")
-    case "config" where arguments.equals(1, "SET"):
-      // As in requirepass, masterauth and tls-key-file-pass.
-      for index in 2..<arguments.count {
-        let word = arguments.string(index).lowercased()
-        if word.hasSuffix("pass") || word.hasSuffix("auth") { return true }
-      }
-      return false
-    default: return false
-    }
-  }
-}

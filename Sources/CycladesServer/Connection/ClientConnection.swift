@@ -229,9 +229,7 @@ final class ClientConnection {
         arguments.count > 1 ? String(arguments.string(1).prefix(32)).lowercased() : ""
       command = command.executor(of: lastSubcommand)
     }
-    if flags.contains(.awaitsUsers),
-      let isDone = node.access.startupGate.intercept(command, from: self)
-    {
+    if flags.contains(.awaitsUsers), let isDone = node.interceptAtStartup(command, from: self) {
       return isDone
     }
     return node.dispatch(command, arguments, request, from: self)
@@ -324,10 +322,10 @@ final class ClientConnection {
   /// Pauses until the invalidations for all writes that were acknowledged so far are queued. Returns
   /// whether it paused.
   private func pausesForInvalidations() -> Bool {
-    guard node.tracking.catchUp.isNeeded else { return false }
+    guard node.mayOweInvalidations else { return false }
     pauseReading(.invalidations)
     awaitsInvalidations = true
-    node.tracking.catchUp.wait { [weak self] in
+    node.waitForInvalidations { [weak self] in
       self?.awaitsInvalidations = false
       self?.resumeIfPossible()
     }
@@ -457,9 +455,9 @@ final class ClientConnection {
   private func ended(_ pending: PendingCommand, _ sequence: UInt64) {
     order.ended(pending, sequence: sequence)
     if order.sequencedCount > 0, order.directCount == 0, pending.destination != .severalShards {
-      node.router.sequencer.wake(self)
+      node.directCommandsEnded(of: self)
     }
-    if pending.isWrite, clients.hasTrackers { node.tracking.catchUp.hurry() }
+    if pending.isWrite, clients.hasTrackers { node.trackedWriteEnded() }
     window.ended(pending)
     clients.replyBudget.ended()
     submittedCount -= 1

@@ -135,6 +135,28 @@ extension StoreNode {
       }
     }
   }
+}
+
+/// What a connection asks of the layers above it, besides `dispatch`. The node is its delegate, but
+/// not through a protocol, which would keep `dispatch` from being inlined.
+extension StoreNode {
+  /// Handles a command that arrives before the users are known. Returns what `dispatch` would, or
+  /// `nil` if the command may be dispatched.
+  func interceptAtStartup(_ command: Command, from client: ClientConnection) -> Bool? {
+    access.startupGate.intercept(command, from: client)
+  }
+
+  /// Whether the invalidations for an acknowledged write may not be queued yet.
+  var mayOweInvalidations: Bool { tracking.catchUp.isNeeded }
+
+  /// Calls `done` when the invalidations for all writes acknowledged so far are queued.
+  func waitForInvalidations(_ done: @escaping () -> Void) { tracking.catchUp.wait(done) }
+
+  /// A write has completed while clients track keys.
+  func trackedWriteEnded() { tracking.catchUp.hurry() }
+
+  /// The commands that a client's sequenced commands were waiting for have completed.
+  func directCommandsEnded(of client: ClientConnection) { router.sequencer.wake(client) }
 
   /// A command was refused between MULTI and EXEC.
   func abortTransaction(of client: ClientConnection) { transactions.abort(for: client) }

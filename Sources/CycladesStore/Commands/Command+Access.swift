@@ -105,9 +105,3 @@ extension Command {
     }
   }
 }
-
-extension RawSpan {
-  /// Whether the bytes contain `*`. Bytes are compared, because a combining mark would merge with
-  /// the star into one `Character`.
-  var hasStar: Bool { (0..<byteCount).contains { byte($0) == UInt8(ascii: "*") } }
-}

@@ -243,4 +243,8 @@ extension PackedCommand {
   public static func upgrade(to version: ClusterVersion) -> [UInt8] {
     pack(code: upgradeCode, [Array(String(version.rawValue).utf8)], .v2)
   }
+
+  static let scriptContextCode: UInt16 = 290
+  static let subscribersCode: UInt16 = 291
+  static let storeScriptCode: UInt16 = 292
 }

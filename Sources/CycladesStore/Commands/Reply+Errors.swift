@@ -48,6 +48,8 @@ extension Reply {
     append(contentsOf: bytes[..<end].lazy.map { isLineEnd($0) ? 32 : $0 })
     append("\r\n")
   }
+
+  mutating func appendSyntaxError() { appendError("ERR syntax error") }
 }
 
 extension [UInt8] {

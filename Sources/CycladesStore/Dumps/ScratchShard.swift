@@ -31,3 +31,29 @@ package final class ScratchShard {
     return .refused(String(decoding: refusal.dropFirst().dropLast(2), as: UTF8.self))
   }
 }
+
+extension Shard {
+  /// Executes the commands that create a key; returns the error reply if one fails.
+  mutating func make(
+    by commands: [[[UInt8]]], time: Int64, slot: UInt64, isLogged: Bool
+  ) -> [UInt8]? {
+    let list = ArgumentList()
+    for words in commands {
+      let name = words[0]
+      guard let command = Command.named(name.rawSpan), let run = command.run else {
+        preconditionFailure("a dump is made of known commands")
+      }
+      let packed = PackedCommand.pack(command, Array(words.dropFirst()), .v2)
+      guard PackedCommand.decode(packed.rawSpan, into: list) != nil else {
+        preconditionFailure("a command that was just packed")
+      }
+      var answer = Reply()
+      let step = Invocation(
+        command: command, arguments: Arguments(packed.rawSpan, list), time: time,
+        slot: slot, version: .v2, isLogged: isLogged)
+      run(&self, step, &answer)
+      if answer.bytes.first == UInt8(ascii: "-") { return answer.bytes }
+    }
+    return nil
+  }
+}

@@ -15,8 +15,6 @@ enum TimeBase {
 }
 
 extension Reply {
-  mutating func appendSyntaxError() { appendError("ERR syntax error") }
-
   mutating func appendNotInteger() { appendError("ERR value is not an integer or out of range") }
 
   mutating func appendInvalidExpiry(_ call: borrowing Invocation) {

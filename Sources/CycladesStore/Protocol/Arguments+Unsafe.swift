@@ -1,5 +1,6 @@
 internal import CCycladesRESP
 import Glibc
+internal import CycladesStateMachine
 
 /// The offsets and lengths of a command's arguments, in a reusable buffer, and scratch space for
 /// arguments that had to be unquoted.
@@ -156,4 +157,7 @@ extension RawSpan {
       }
     }
   }
+
+  /// A copy of the bytes.
+  var array: [UInt8] { [UInt8](copying: self) }
 }

@@ -46,4 +46,11 @@ extension ByteReader {
     guard let span = readSpan(byteCount: Int(byteCount)) else { throw damage(.truncated) }
     return span
   }
+
+  /// Reads `| u32 count | bytes |`.
+  @_lifetime(self: copy self)
+  mutating func sizedBytes() throws(RecordError) -> [UInt8] {
+    let count: UInt32 = try integer()
+    return try span(count).array
+  }
 }

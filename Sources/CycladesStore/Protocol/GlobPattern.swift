@@ -96,3 +96,9 @@ public struct GlobPattern: Sendable {
     return (min(at + 1, pattern.count), contains != isNegated)
   }
 }
+
+extension RawSpan {
+  /// Whether the bytes contain `*`. Bytes are compared, because a combining mark would merge with
+  /// the star into one `Character`.
+  var hasStar: Bool { (0..<byteCount).contains { byte($0) == UInt8(ascii: "*") } }
+}

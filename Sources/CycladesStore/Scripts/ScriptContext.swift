@@ -174,9 +174,3 @@ extension ScriptState {
     subscribers = try SubscriberCounts(&reader)
   }
 }
-
-extension PackedCommand {
-  static let scriptContextCode: UInt16 = 290
-  static let subscribersCode: UInt16 = 291
-  static let storeScriptCode: UInt16 = 292
-}

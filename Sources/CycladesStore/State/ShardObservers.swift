@@ -26,4 +26,14 @@ extension Shard {
       updateEventRecording()
     }
   }
+
+  /// Has the table report changes only while someone needs them.
+  mutating func updateEventRecording() {
+    observers.events.watches = (
+      observers.awaited.isEmpty ? nil : observers.awaited, waiters.isEmpty ? nil : waiters.watch
+    )
+    if observers.events.isNeeded != (table.events != nil) {
+      table.events = observers.events.isNeeded ? observers.events : nil
+    }
+  }
 }

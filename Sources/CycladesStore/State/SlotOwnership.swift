@@ -114,3 +114,24 @@ struct ChangedKeys {
 }
 
 // MARK: - Snapshots
+
+extension Shard {
+  /// Records that a key is written, if its slot is migrating.
+  ///
+  /// A write to a frozen slot is refused. Recording it would resend its key at every retry, and keep
+  /// the slot frozen for as long as the client retries.
+  mutating func noteChange(of key: RawSpan) {
+    guard let first = changes?.firstSlot else { return }
+    let slot = ownership.slot(of: key).rawValue
+    if slot >= first, slot < ownership.end { changes?.note(key) }
+  }
+
+  /// Starts a new attempt at a running migration. A flush invalidates all that was sent, and
+  /// recording every key would cost as much as resending them.
+  mutating func restartMigration() {
+    guard ownership.migratingFrom != nil else { return }
+    ownership.attempt += 1
+    ownership.migratingFrom = nil
+    changes = nil
+  }
+}

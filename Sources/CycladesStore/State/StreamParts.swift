@@ -215,6 +215,29 @@ extension Collection {
     let (rank, isThere) = find(StreamKey.pending(group, id).rawSpan)
     return isThere ? StreamDelivery(value(rank)) : nil
   }
+
+  /// The groups of a stream, sorted by name.
+  var groups: [(name: [UInt8], group: StreamGroup)] {
+    var groups: [(name: [UInt8], group: StreamGroup)] = []
+    forEach(ranks(of: StreamKey.groups)) { key, value in
+      groups.append((key.extracting(1..<key.byteCount).array, StreamGroup(value)))
+      return true
+    }
+    return groups
+  }
+
+  /// Visits the consumers of a group, each with its number of pending entries.
+  func forEachConsumer(
+    of group: [UInt8],
+    _ visit: (_ name: [UInt8], _ consumer: StreamConsumer, _ pending: Int) -> Void
+  ) {
+    let prefix = StreamKey.consumers(group)
+    forEach(ranks(of: prefix)) { key, value in
+      let name = key.extracting(prefix.count..<key.byteCount).array
+      visit(name, StreamConsumer(value), ranks(of: StreamKey.owned(group, name)).count)
+      return true
+    }
+  }
 }
 
 extension Shard {

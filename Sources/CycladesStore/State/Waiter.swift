@@ -125,12 +125,3 @@ extension Reply {
     append(contentsOf: bytes)
   }
 }
-
-extension ByteReader {
-  /// Reads `| u32 count | bytes |`.
-  @_lifetime(self: copy self)
-  mutating func sizedBytes() throws(RecordError) -> [UInt8] {
-    let count: UInt32 = try integer()
-    return try span(count).array
-  }
-}

@@ -95,11 +95,6 @@ extension Reply {
   }
 }
 
-extension RawSpan {
-  /// A copy of the bytes.
-  var array: [UInt8] { [UInt8](copying: self) }
-}
-
 extension Invocation {
   /// Parses a `numkeys` argument; replies with an error if it is invalid.
   func keyCount(at index: Int, _ reply: inout Reply) -> Int? {

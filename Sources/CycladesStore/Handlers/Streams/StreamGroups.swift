@@ -295,18 +295,3 @@ extension Reply {
     }
   }
 }
-
-extension Collection {
-  /// Visits the consumers of a group, each with its number of pending entries.
-  func forEachConsumer(
-    of group: [UInt8],
-    _ visit: (_ name: [UInt8], _ consumer: StreamConsumer, _ pending: Int) -> Void
-  ) {
-    let prefix = StreamKey.consumers(group)
-    forEach(ranks(of: prefix)) { key, value in
-      let name = key.extracting(prefix.count..<key.byteCount).array
-      visit(name, StreamConsumer(value), ranks(of: StreamKey.owned(group, name)).count)
-      return true
-    }
-  }
-}

@@ -133,18 +133,6 @@ extension Shard {
   }
 }
 
-extension Collection {
-  /// The groups of a stream, sorted by name.
-  var groups: [(name: [UInt8], group: StreamGroup)] {
-    var groups: [(name: [UInt8], group: StreamGroup)] = []
-    forEach(ranks(of: StreamKey.groups)) { key, value in
-      groups.append((key.extracting(1..<key.byteCount).array, StreamGroup(value)))
-      return true
-    }
-    return groups
-  }
-}
-
 extension Reply {
   fileprivate mutating func appendField(_ name: String, _ value: Int) {
     appendBulk(name)
