@@ -48,6 +48,9 @@ public struct ReplicatedConfiguration: Sendable {
   public var reactors = 1
   /// The largest encoded command, in bytes.
   public var commandBytesMax = HostLimits().commandBytesMax
+  /// The most bytes in the encoded states of this node's replicas; `nil` for no limit. Beyond it, the
+  /// commands for which the state's `mayGrow` is true are refused as *not done*.
+  public var storedBytesMax: Int?
   /// The logged commands that are answered *not done* instead of being applied, because `apply`
   /// traps on them. Identical on all nodes.
   public var skippedCommands: Set<CommandPosition> = []
@@ -123,6 +126,7 @@ public struct ReplicatedConfiguration: Sendable {
       "`heartbeatInterval` must be positive and shorter than `electionTimeout`, which may be an "
         + "hour at most")
     try require((1...64).contains(reactors), "`reactors` must be between 1 and 64")
+    try require(storedBytesMax ?? 1 > 0, "`storedBytesMax` must be positive")
     try require(requestTimeout > .zero, "`requestTimeout` must be positive")
     try require(
       (1...Self.commandBytesLimit).contains(commandBytesMax),

@@ -3,6 +3,11 @@ import Testing
 
 @testable import CycladesState
 
+extension Int: DeadlineValue {
+  /// Its size in a table.
+  public var byteCount: Int { 8 }
+}
+
 @Suite struct DeadlineTableTests {
   @Test(
     "entries fall due in order, however they were moved, removed or restored", arguments: 0..<10)

@@ -147,6 +147,12 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     }
     if commit.hasState { states.apply(commit.state, isDelta: commit.isDelta, to: commit.name) }
     if let call = commit.call { held?.results.keep(commit.result, of: call, at: context.time) }
+    if let key = commit.key {
+      Effects.current?.keep(
+        result: SmallBytes(copying: commit.result),
+        for: key.storedName(for: ActorAddress(name: commit.name)),
+        until: context.time + key.lifetime)
+    }
   }
 
   private mutating func apply(
@@ -267,6 +273,11 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
         number: messageCount, envelope: envelope, timer: message.timer, reason: failure.reason
       ))
   }
+}
+
+extension TypedMachine<ActorShard> {
+  /// What counts towards `storedBytesMax`: states, timers and idempotency keys.
+  var storedByteCount: Int { state.states.byteCount + effects.byteCount }
 }
 
 // Written out, because the macro would make every user build swift-syntax.

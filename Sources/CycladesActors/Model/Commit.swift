@@ -57,12 +57,13 @@ private struct CommitFlags: OptionSet {
   static var delta: Self { Self(rawValue: 8) }
   static var call: Self { Self(rawValue: 16) }
   static var effects: Self { Self(rawValue: 32) }
+  static var key: Self { Self(rawValue: 64) }
 }
 
 /// All that one run of a method changes, as a view of a command's bytes.
 ///
 /// ```
-///   in a batch   1  flags  type  key  (call  result | consumed)  [state]  [messages  timers]
+///   in a batch   1  flags  type  key  (call  result | consumed)  [state]  [messages  timers]  [CallKey]
 ///   format 1     1  type  key  epoch  consumed  flags  [state]  result  messages  timers
 /// ```
 struct Commit: ~Escapable {
@@ -76,6 +77,8 @@ struct Commit: ~Escapable {
   /// The number of the message that ran; 0 for a call.
   let consumed: UInt64
   let effects: TurnEffects?
+  /// The idempotency key under which the result is kept too.
+  let key: CallKey?
   private let flags: CommitFlags
 
   static let kind: UInt8 = 1
@@ -87,10 +90,11 @@ struct Commit: ~Escapable {
 
   static func append(
     name: SmallBytes, call: CallID?, result: SmallBytes, consumed: UInt64, state: StateChange?,
-    effects: TurnEffects?, to output: inout Reply
+    effects: TurnEffects?, key: CallKey? = nil, to output: inout Reply
   ) {
     var flags = effects?.flags.union(.effects) ?? []
     if call != nil { flags.formUnion(.call) }
+    if key != nil { flags.formUnion(.key) }
     if let state { flags.formUnion(state.isDelta ? CommitFlags.state.union(.delta) : .state) }
     output.append(littleEndian: UInt16(kind) | UInt16(flags.rawValue) << 8)
     name.withBytes { output.append($0) }
@@ -102,6 +106,7 @@ struct Commit: ~Escapable {
     }
     if let state { output.append(field: state.bytes) }
     effects?.appendLists(to: &output)
+    key?.append(to: &output)
   }
 
   /// Reads what follows the kind.
@@ -114,6 +119,7 @@ struct Commit: ~Escapable {
     result = try call == nil ? input.fields(0) : input.fieldSpan()
     state = try flags.contains(.state) ? input.fieldSpan() : input.fields(0)
     effects = flags.contains(.effects) ? try TurnEffects(flags, listsFrom: &input) : nil
+    key = flags.contains(.key) ? try CallKey(from: &input) : nil
   }
 
   // MARK: Format 1
@@ -122,6 +128,7 @@ struct Commit: ~Escapable {
   init(format1 input: inout ByteReader, epoch: inout UInt64) throws {
     name = try input.fields(2)
     call = nil
+    key = nil
     epoch = try input.number()
     consumed = try input.number()
     flags = CommitFlags(rawValue: try input.number())

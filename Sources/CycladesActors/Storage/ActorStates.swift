@@ -13,6 +13,12 @@ struct ActorStates: Sendable {
   private var types: [(name: SmallBytes, table: StateTable)] = []
 
   var count: Int { types.reduce(0) { $0 + $1.table.count } }
+  var byteCount: Int { types.reduce(0) { $0 + $1.table.byteCount } }
+
+  func keys(ofType type: String, from cursor: KeyCursor?) -> KeyPage {
+    let name = Array(type.utf8)
+    return index(of: name.rawSpan).map { types[$0].table.keys(from: cursor) } ?? KeyPage(keys: [])
+  }
 
   func state(of name: RawSpan) -> StoredState? {
     let (type, key) = Self.split(name)

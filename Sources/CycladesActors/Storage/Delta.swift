@@ -66,9 +66,12 @@ enum Delta {
       switch step {
       case .end: return
       case .set:
-        if tree[slot] == nil { tree[slot] = SlotTree.Box(StoredState()) }
-        try apply(
-          &input, to: &tree.uniqueBox(at: slot, of: StoredState.self).value, previous, depth: depth)
+        let isNew = tree[slot] == nil
+        if isNew { tree[slot] = SlotTree.Box(StoredState()) }
+        let entry = tree.uniqueBox(at: slot, of: StoredState.self)
+        if !isNew { tree.storedByteCount -= entry.value.entryByteCount }
+        defer { tree.storedByteCount += entry.value.entryByteCount }
+        try apply(&input, to: &entry.value, previous, depth: depth)
       case .remove:
         let count = try input.readZigzag()
         guard (0...tree.count).contains(count) else { throw FastDecoder.mismatch }

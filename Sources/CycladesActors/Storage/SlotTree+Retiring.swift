@@ -21,6 +21,7 @@ extension SlotTree {
   mutating func retire(slot: Int) {
     var entry = self[slot]?.value(as: StoredState.self)
     self[slot] = nil
+    storedByteCount -= entry?.entryByteCount ?? 0
     entry?.retireCollections()
   }
 }

@@ -50,6 +50,8 @@ struct SlotTree: @unchecked Sendable {
   private var base = 0
   private var bits = 0
   private(set) var count = 0
+  /// In a `StoredState`: the sum of `entryByteCount`, which whoever changes an entry maintains.
+  var storedByteCount = 0
 
   /// A position is a slot plus this, which keeps the tree low on both sides of slot 0.
   private static var bias: Int { 0x0888_8888_8888_8880 }

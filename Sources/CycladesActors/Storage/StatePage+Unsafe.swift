@@ -63,6 +63,11 @@ struct StatePage: Sendable {
     return StoredState(bytes: SmallBytes(copying: bytes.rawSpan.extracting(stateRange(at: row))))
   }
 
+  func byteCount(at row: Int) -> Int {
+    let header = self[row]
+    return header.rowSize + (header.state < 0 ? outOfLine[Int(~header.state)]!.byteCount : 0)
+  }
+
   func writeState(at row: Int, to output: inout FastEncoder) throws {
     if self[row].state < 0 { return try state(at: row).write(to: &output) }
     output.encode(bytes: bytes.rawSpan.extracting(stateRange(at: row)))

@@ -6,6 +6,11 @@ import CycladesState
 struct StateTable: Sendable {
   private var pages = [StatePage()]
   private(set) var count = 0
+  /// Of the keys and states.
+  private(set) var byteCount = 0
+  /// Tells its `KeyCursor`s from those of other replicas, which hash differently. All values have
+  /// the same encoded size, so that simulations repeat.
+  private let identity = UInt64.random(in: 1 << 63 ... .max)
 
   private static var rowsPerPage: Int { 8 }
 
@@ -31,15 +36,22 @@ struct StateTable: Sendable {
   /// Passes the key's row to `change`, after adding it if it is missing.
   mutating func update(_ key: RawSpan, _ change: (inout StatePage, Int) -> Void) {
     let (hash, page, row) = find(key)
-    if let row { return change(&pages[page], row) }
+    if let row {
+      byteCount -= pages[page].byteCount(at: row)
+      change(&pages[page], row)
+      byteCount += pages[page].byteCount(at: row)
+      return
+    }
     let added = pages[page].addRow(key, hash: hash)
     change(&pages[page], added)
+    byteCount += pages[page].byteCount(at: added)
     count += 1
     if count > Self.rowsPerPage * pages.count { split() }
   }
 
   mutating func remove(_ key: RawSpan) {
     guard case (_, let page, let row?) = find(key) else { return }
+    byteCount -= pages[page].byteCount(at: row)
     pages[page].removeRow(row)
     count -= 1
   }
@@ -48,6 +60,34 @@ struct StateTable: Sendable {
     let old = exchange(&pages[pages.count - round], with: StatePage())
     pages.append(StatePage())
     old.forEachRow { row, hash in pages[page(of: hash)].addRow(row, of: old) }
+  }
+}
+
+extension StateTable {
+  /// Scans in the order of the reversed hash bits, as Redis' `SCAN` does, so a split neither hides
+  /// nor repeats a key. The cursor of another replica starts over.
+  func keys(from cursor: KeyCursor?) -> KeyPage {
+    var hash = cursor?.table == identity ? cursor!.hash : 0
+    var keys: [String] = []
+    var room = KeyPage.bytesTarget
+    while room > 0 {
+      let page = page(of: hash)
+      room -= KeyPage.overhead
+      pages[page].forEachRow { row, _ in
+        let key = pages[page].withKey(at: row) { [UInt8](copying: $0) }
+        keys.append(String(decoding: key, as: UTF8.self))
+        room -= KeyPage.overhead + key.count
+      }
+      let isSplit = page < pages.count - round || page >= round
+      var bit = UInt32(isSplit ? round : round / 2)
+      while hash & bit != 0 {
+        hash ^= bit
+        bit >>= 1
+      }
+      if bit == 0 { return KeyPage(keys: keys) }
+      hash |= bit
+    }
+    return KeyPage(keys: keys, next: KeyCursor(table: identity, hash: hash))
   }
 }
 

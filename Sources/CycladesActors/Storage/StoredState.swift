@@ -12,6 +12,11 @@ struct StoredState: Sendable {
   /// How deep durable collections may be nested. Each takes two levels of a snapshot.
   static let depthMax = 32
 
+  /// Of the bytes and all entries.
+  var byteCount: Int { collections.reduce(bytes.count) { $0 + $1.storedByteCount } }
+  /// With the box that holds it in a collection.
+  var entryByteCount: Int { 64 + byteCount }
+
   /// The bytes, with the chosen collections in place of their references, as plain collections.
   func inlining(where isChosen: (Int) -> Bool) throws -> SmallBytes {
     try FastEncoder.lend { output in
@@ -99,7 +104,9 @@ extension StoredState {
       for _ in 0..<itemCount / 2 {
         slot &+= try input.decode(Int.self)
         guard SlotTree.slots.contains(slot) else { throw FastDecoder.mismatch }
-        tree[slot] = SlotTree.Box(try StoredState(from: &input))
+        let entry = try StoredState(from: &input)
+        tree[slot] = SlotTree.Box(entry)
+        tree.storedByteCount += entry.entryByteCount
       }
       try input.end(itemCount % 2)
       collections.append(tree)

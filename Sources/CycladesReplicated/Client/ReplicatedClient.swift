@@ -1,4 +1,4 @@
-import CycladesReplication
+package import CycladesReplication
 public import CycladesState
 public import CycladesStateMachine
 public import CycladesTransport
@@ -24,7 +24,9 @@ public struct ReplicatedClientConfiguration: Sendable {
     self.addresses = addresses
   }
 
-  fileprivate func connect() async throws(ReplicationError) -> ClientLink {
+  package func connect(within connectTimeout: Duration? = nil) async throws(ReplicationError)
+    -> ClientLink
+  {
     guard !addresses.isEmpty, .zero < requestTimeout, requestTimeout <= CallKeys.timeoutMax else {
       throw ReplicationError(
         .badConfiguration,
@@ -33,7 +35,8 @@ public struct ReplicatedClientConfiguration: Sendable {
     }
     for address in addresses { try ReplicationError.check(address: address, field: "addresses") }
     return try await ClientLink(
-      cluster: cluster, addresses: addresses, tls: tls, timeout: requestTimeout, logger: logger)
+      cluster: cluster, addresses: addresses, tls: tls, timeout: requestTimeout,
+      connectTimeout: connectTimeout, logger: logger)
   }
 }
 

@@ -21,6 +21,10 @@ extension ClientGateway {
         try coder.check(ofClient: request.bytes.rawSpan)
         return .success(try await sink.call(.command, request.bytes, group: group, .extended))
       } catch {
+        // Their node is starting or stopping, and this makes the client try the next one.
+        if request.bytes.first == NodeService.actors.rawValue, State.self is any BuiltInState.Type {
+          return .failure(ReplicationError(.unknown, "its actors are not running"))
+        }
         return .failure(error)
       }
     }

@@ -14,8 +14,11 @@ package final class ClientLink: CallSink {
   package let groupCount: Int
 
   /// Returns when a node has accepted the client.
+  ///
+  /// - Parameter connectTimeout: For the first connection; by default `timeout`.
   package init(
-    cluster: String, addresses: [String], tls: TLS?, timeout: Duration, logger: Logger
+    cluster: String, addresses: [String], tls: TLS?, timeout: Duration,
+    connectTimeout: Duration? = nil, logger: Logger
   ) async throws(ReplicationError) {
     var configuration = ReactorConfiguration()
     configuration.frameTLS = tls
@@ -27,7 +30,9 @@ package final class ClientLink: CallSink {
       }
       dialer = try await thread.executor.withReactor {
         Confined(
-          ClientDialer(cluster, addresses, timeout, $0, NameResolver($0)) { greeting.yield($0) })
+          ClientDialer(
+            cluster, addresses, timeout, $0, NameResolver($0), connectTimeout: connectTimeout
+          ) { greeting.yield($0) })
       }
     } catch {
       throw ReplicationError(.ioFailed, "\(error)")
@@ -49,12 +54,34 @@ package final class ClientLink: CallSink {
   package func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
     let (isWrite, bytes) = (call.kind == .command, [UInt8](copying: bytes))
     let slow = SlowCall(isWrite: isWrite)
+    post(slow, for: call.caller) { $0.submit(isWrite: isWrite, group: call.group, bytes, slow) }
+  }
+
+  /// Sends a query that has effects and may take long. The node keeps it for as long as it reaches
+  /// the group's leader.
+  ///
+  /// - Returns: The reply, and whether another attempt may have run or still may.
+  package func perform(_ query: [UInt8], group: UInt32) async throws(ReplicationError)
+    -> (reply: SmallBytes, wasResent: Bool)
+  {
+    let slow = SlowCall(isWrite: true)
+    let operation = ClientDialer.Operation()
+    let reply = try await ReplicaCaller.wait { caller in
+      post(slow, for: caller) { $0.submit(isWrite: false, group: group, query, slow, operation) }
+    }
+    return (reply, operation.wasResent.load(ordering: .relaxed))
+  }
+
+  private func post(
+    _ slow: SlowCall, for caller: ReplicaCaller,
+    _ submit: @escaping @Sendable (ClientDialer) -> Void
+  ) {
     thread.mailbox.post { [dialer] _ in
-      dialer.value.submit(isWrite: isWrite, group: call.group, bytes, slow)
+      submit(dialer.value)
     } orDropped: {
       slow.complete(.failure(ClientDialer.closed))
     }
-    call.caller.resume(.slow(slow))
+    caller.resume(.slow(slow))
   }
 
   private func beginClose() {
@@ -74,11 +101,17 @@ package final class ClientLink: CallSink {
 
 /// The part of a `ClientLink` that runs on its reactor.
 final class ClientDialer: Endpoint {
+  /// Marks a call of `ClientLink.perform`.
+  final class Operation: Sendable {
+    let wasResent = Atomic(false)
+  }
+
   private struct Call {
     let header: WireHeader
     let body: [UInt8]
     let deadline: Instant
     let caller: SlowCall
+    let operation: Operation?
     /// How often it was sent without being refused.
     var attempts = 0
     /// How many nodes have found no leader for it.
@@ -100,6 +133,8 @@ final class ClientDialer: Endpoint {
   private var lastFailure = "no name has resolved"
   private var calls: [UInt64: Call] = [:]
   private var nextID: UInt64 = 0
+  /// The last query that `probe` has made.
+  private var probeID: UInt64 = 0
   /// The last call that was sent on `connection`. Later ones queue.
   private var lastSent: UInt64 = 0
   /// The replies that `connection` owes, including those to calls that have ended.
@@ -118,14 +153,15 @@ final class ClientDialer: Endpoint {
 
   init(
     _ cluster: String, _ addresses: [String], _ timeout: Duration, _ reactor: Reactor,
-    _ resolver: NameResolver, greeted: @escaping (Result<Int, ReplicationError>) -> Void
+    _ resolver: NameResolver, connectTimeout: Duration? = nil,
+    greeted: @escaping (Result<Int, ReplicationError>) -> Void
   ) {
     self.cluster = (cluster, HostConfiguration.hash(ofCluster: cluster))
     self.addresses = addresses
     self.timeout = timeout
     self.reactor = reactor
     self.resolver = resolver
-    greeting = (reactor.now + timeout, greeted)
+    greeting = (reactor.now + (connectTimeout ?? timeout), greeted)
     current = Int(reactor.random() % UInt64(addresses.count))
     for address in addresses { _ = resolver.resolve(address) }
     tick()
@@ -134,7 +170,9 @@ final class ClientDialer: Endpoint {
   private func tick() {
     if isClosed { return }
     let now = reactor.now
-    if let waitingSince, now - waitingSince > min(Self.patience, timeout / 3) {
+    let patience = min(Self.patience, timeout / 3)
+    if isReady, let waitingSince, now - waitingSince > patience / 3 { probe() }
+    if let waitingSince, now - waitingSince > patience {
       drainConnection()
       disconnect("it does not answer")
     }
@@ -147,6 +185,15 @@ final class ClientDialer: Endpoint {
       greeting.take()?.done(.failure(ReplicationError(.notDone, message)))
     }
     reactor.schedule(after: .milliseconds(20)) { self.tick() }
+  }
+
+  /// Tells a slow operation from a node that is paused or cut off, by an empty read of its group.
+  private func probe() {
+    guard calls[probeID] == nil,
+      let oldest = calls.lazy.filter({ $0.value.operation != nil }).min(by: { $0.key < $1.key })
+    else { return }
+    submit(isWrite: false, group: oldest.value.header.group, [], SlowCall(isWrite: false))
+    probeID = nextID
   }
 
   private func connect() {
@@ -192,14 +239,17 @@ final class ClientDialer: Endpoint {
 
   // MARK: Calls
 
-  func submit(isWrite: Bool, group: UInt32, _ body: [UInt8], _ caller: SlowCall) {
+  func submit(
+    isWrite: Bool, group: UInt32, _ body: [UInt8], _ caller: SlowCall, _ operation: Operation? = nil
+  ) {
     if isClosed { return caller.complete(.failure(Self.closed)) }
     nextID += 1
     var header = ClientFrames.header(
       isWrite ? .request : .query, cluster: cluster.hash, group: group, body)
     (header.slot, header.time) = (nextID, reactor.wallClockMilliseconds)
     calls[nextID] = Call(
-      header: header, body: body, deadline: reactor.now + timeout, caller: caller)
+      header: header, body: body, deadline: reactor.now + timeout, caller: caller,
+      operation: operation)
     sendQueued()
   }
 
@@ -210,6 +260,7 @@ final class ClientDialer: Endpoint {
       guard let call = calls[lastSent] else { continue }
       var header = call.header
       reactor.send(connection, &header, call.body.rawSpan)
+      if call.attempts > 0 { call.operation?.wasResent.store(true, ordering: .relaxed) }
       calls[lastSent]?.attempts += 1
       inFlight += 1
       waitingSince = waitingSince ?? reactor.now
@@ -223,7 +274,7 @@ final class ClientDialer: Endpoint {
 
   private func fail(_ id: UInt64, _ reason: String) {
     guard let call = calls.removeValue(forKey: id) else { return }
-    let mayBeApplied = call.header.kind == .request && call.attempts > 0
+    let mayBeApplied = (call.header.kind == .request || call.operation != nil) && call.attempts > 0
     call.caller.complete(.failure(.abandoned(isWrite: mayBeApplied, because: reason)))
   }
 

@@ -49,6 +49,10 @@ public protocol ReplicatedState: Sendable {
   /// those that a handler has not acknowledged; 16 MiB by default. A release may change it freely.
   static var eventRetentionBytes: Int { get }
 
+  /// Whether a command may make the state larger, and so is refused at the configuration's
+  /// `storedBytesMax`. True by default; return false for the commands that delete.
+  static func mayGrow(_ command: Command) -> Bool
+
   /// Encodes the state for snapshots and digests.
   static var stateCodec: StateCodec<Self> { get }
   /// Encodes commands for the log.
@@ -65,6 +69,9 @@ extension ReplicatedState {
 
   /// 16 MiB.
   public static var eventRetentionBytes: Int { 16 << 20 }
+
+  /// By default every command may.
+  public static func mayGrow(_ command: Command) -> Bool { true }
 
   /// By default nothing expires.
   public var nextDeadline: UInt64? { nil }

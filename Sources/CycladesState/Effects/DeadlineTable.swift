@@ -1,8 +1,12 @@
 import HashTreeCollections
 import HeapModule
 
+protocol DeadlineValue: Sendable {
+  var byteCount: Int { get }
+}
+
 /// Named values that fall due in the order of their deadlines, and then of their insertion.
-struct DeadlineTable<Value: Sendable> {
+struct DeadlineTable<Value: DeadlineValue> {
   struct Entry: Sendable {
     var value: Value
     var deadline: UInt64
@@ -25,8 +29,12 @@ struct DeadlineTable<Value: Sendable> {
   /// here. It may have items of removed entries. The minimum is always exact.
   private var heap = Heap<Item>()
 
+  /// An estimate of the memory of all entries.
+  private(set) var byteCount = 0
+
   init(_ entries: TreeDictionary<ExactString, Entry> = [:]) {
     self.entries = entries
+    for (name, entry) in entries { byteCount += Self.byteCount(of: entry, name) }
     rebuildHeap()
   }
 
@@ -41,6 +49,7 @@ struct DeadlineTable<Value: Sendable> {
     } else {
       old = entries.removeValue(forKey: name)
     }
+    byteCount += Self.byteCount(of: entry, name) - Self.byteCount(of: old, name)
     if old == nil { return }
     if heap.count > 2 * entries.count + 64 { return rebuildHeap() }
     guard heap.min?.name == name else { return }
@@ -50,6 +59,12 @@ struct DeadlineTable<Value: Sendable> {
       _ = heap.popMin()
       if let current { enqueue(current, first.name) }
     }
+  }
+
+  private static func byteCount(of entry: Entry?, _ name: ExactString) -> Int {
+    guard let entry else { return 0 }
+    let overhead = 128
+    return overhead + name.text.utf8.count + entry.value.byteCount
   }
 
   private mutating func enqueue(_ entry: Entry, _ name: ExactString) {

@@ -3,17 +3,21 @@ package import CycladesStateMachine
 import HashTreeCollections
 
 /// A command that a timer delivers.
-package struct ScheduledCommand: Sendable {
+package struct ScheduledCommand: Sendable, DeadlineValue {
   /// As a proposer would log it.
   package let command: [UInt8]
   /// The group and slot of the command that set the timer, and an index that tells timers apart.
   package let position: CommandPosition
+
+  var byteCount: Int { command.count }
 }
 
 /// The reply to the last command with an idempotency key.
-package struct KeptReply: Sendable {
+package struct KeptReply: Sendable, DeadlineValue {
   package let sequence: UInt64
   package let reply: SmallBytes
+
+  var byteCount: Int { reply.count }
 }
 
 /// What a machine replicates beside the app's state: events, timers and idempotency keys.
@@ -52,6 +56,9 @@ package final class Effects {
   private func note(_ bytes: [UInt8], _ number: UInt64) {
     digest = WireHeader.checksum(ofBody: bytes.rawSpan, cluster: digest &+ number).low
   }
+
+  /// An estimate of the memory of the timers and idempotency keys.
+  package var byteCount: Int { timers.byteCount + keys.byteCount }
 
   // MARK: Events
 
@@ -139,6 +146,13 @@ package final class Effects {
     order += 1
     keys.set(.init(value: reply, deadline: deadline, order: order), for: ExactString(key))
   }
+
+  /// Keeps a result that `apply` has chosen.
+  package func keep(result: SmallBytes, for key: String, until deadline: UInt64) {
+    keep(KeptReply(sequence: 0, reply: result), for: key, until: deadline)
+  }
+
+  package var nextKeyExpiry: UInt64? { keys.nextDeadline }
 
   /// Frees memory only: lookups ignore expired keys, so no log entry is made for this.
   func expireKeys(at time: UInt64) {

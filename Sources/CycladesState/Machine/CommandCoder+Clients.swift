@@ -8,6 +8,7 @@ extension CommandCoder {
       throw ReplicationError(
         .notDone, "this cluster runs actors, and takes no commands from clients (not done)")
     }
+    let decoded: State.Command
     do throws(StateCodingError) {
       var offset = 0
       if ExtendedCommand.begins(bytes) {
@@ -17,12 +18,13 @@ extension CommandCoder {
         }
         offset = input.offset
       }
-      _ = try command(from: bytes.extracting(droppingFirst: offset))
+      decoded = try command(from: bytes.extracting(droppingFirst: offset))
     } catch {
       throw ReplicationError(
         .notDone,
         "the command was refused (not done), because the node cannot decode it as "
           + "\(State.Command.self): \(error). Upgrade all nodes before their clients")
     }
+    try admit(decoded)
   }
 }

@@ -1,4 +1,5 @@
 public import CycladesStateMachine
+public import Synchronization
 
 /// The first byte of a typed machine's reply.
 @usableFromInline enum ReplyStatus: UInt8 {
@@ -56,11 +57,36 @@ public import CycladesStateMachine
   @usableFromInline let commands = State.commandCodec
   @usableFromInline let outputs = State.outputCodec
   @usableFromInline let failures = State.failureCodec
+  /// Whether there is a `growthRefusal`. Never set in the coder of a machine.
+  @usableFromInline let refusesGrowth = Atomic(false)
+  private let growthRefusal = Mutex<String?>(nil)
 
   @inlinable static var marker: UInt8 { 0xC5 }
   @inlinable static var version: UInt8 { 1 }
 
   package init() {}
+
+  // MARK: The memory limit
+
+  /// Sets why commands that may grow the state are refused; `nil` accepts them again.
+  package func refuseGrowth(because reason: () -> String?) {
+    growthRefusal.withLock {
+      $0 = reason()
+      refusesGrowth.store($0 != nil, ordering: .relaxed)
+    }
+  }
+
+  @inlinable @inline(__always) func admit(_ command: State.Command) throws(ReplicationError) {
+    if refusesGrowth.load(ordering: .relaxed) { try refuseIfGrowing(command) }
+  }
+
+  @usableFromInline func refuseIfGrowing(_ command: State.Command) throws(ReplicationError) {
+    guard State.mayGrow(command), let reason = growthRefusal.withLock({ $0 }) else { return }
+    throw ReplicationError(
+      .notDone,
+      "the command was refused (not done), because `\(State.self).mayGrow` is true for it and \(reason)"
+    )
+  }
 
   // MARK: Commands
 
@@ -71,6 +97,7 @@ public import CycladesStateMachine
   @inlinable func withBytes<Value>(of command: State.Command, _ body: (RawSpan) -> Value)
     throws(ReplicationError) -> Value
   {
+    try admit(command)
     do {
       return try FastEncoder.lend { encoder in
         encoder.append(bitsOf: (Self.marker, Self.version))

@@ -3,13 +3,20 @@ public import CycladesStateMachine
 /// What the reads of one request see of a machine.
 @usableFromInline package final class StateView<State: ReplicatedState>: Sendable {
   @usableFromInline package let state: State
-  let changeCount: UInt64
+  package let changeCount: UInt64
   let appVersion: Int
 
   init(_ state: State, changeCount: UInt64, appVersion: Int) {
     self.state = state
     self.changeCount = changeCount
     self.appVersion = appVersion
+  }
+
+  /// Encodes the whole state. A lower bound if that fails, which its next snapshot reports.
+  package func encodedByteCount() -> Int {
+    var count = 0
+    try? State.stateCodec.stream(state, isMeasuring: true) { count += $0.byteCount }
+    return count
   }
 }
 

@@ -12,7 +12,7 @@ public final class Replicated<State: ReplicatedState>: Sendable {
   package let backend: any ReplicatedBackend
   package let link: ReplicaLink<State>
   @usableFromInline let calls: any CallSink
-  @usableFromInline let coder = CommandCoder<State>()
+  @usableFromInline package let coder = CommandCoder<State>()
 
   package init(backend: any ReplicatedBackend, link: ReplicaLink<State>) {
     self.backend = backend
@@ -75,7 +75,7 @@ public final class Replicated<State: ReplicatedState>: Sendable {
     try await read(isStale: false) { $0.appVersion }
   }
 
-  func read<Value: Sendable>(
+  package func read<Value: Sendable>(
     isStale: Bool, _ body: @escaping @Sendable (StateView<State>) -> Value
   ) async throws(ReplicationError) -> Value {
     try await TypedRead(.ofView(body)).perform(isStale ? .staleRead : .localRead, in: calls)

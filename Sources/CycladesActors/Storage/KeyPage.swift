@@ -1,0 +1,16 @@
+/// Where the scan of a `StateTable` continues.
+struct KeyCursor: Codable, Sendable {
+  var table: UInt64
+  var hash: UInt32
+}
+
+/// Some keys of a shard's actors of one type. It may be empty before the end.
+struct KeyPage: Codable, Sendable {
+  var keys: [String]
+  /// `nil` at the end.
+  var next: KeyCursor?
+
+  /// Bounds the reactor's time for a page. Each key and each bucket counts with the `overhead`.
+  static let bytesTarget = 128 << 10
+  static let overhead = 64
+}
