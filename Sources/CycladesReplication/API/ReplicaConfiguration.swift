@@ -32,6 +32,8 @@ public struct ReplicaConfiguration: Sendable {
   /// Whether a joining replica fails to start, rather than assume the default, if no peer tells it
   /// the founders.
   package var requiresFounders = false
+  /// Whether the founders come from a `ClusterSearch`, and the replica adds itself to the group.
+  package var joinsAutomatically = false
   /// See `HostConfiguration`.
   package var app: AppSettings?
   var plantedBug: HostBug?
@@ -74,6 +76,7 @@ public struct ReplicaConfiguration: Sendable {
     host.lease = lease
     host.isJoining = isJoining
     host.founders = founders
+    host.refitsBlankFolder = joinsAutomatically
     host.app = app
     host.plantedBug = plantedBug
     return host

@@ -70,10 +70,7 @@ package struct FoundingCheck: Sendable {
   }
 
   private func timeouts(_ reactor: ReactorConfiguration) -> FoundingProbe.Timeouts {
-    var timeouts = FoundingProbe.Timeouts()
-    // A TLS connection opens after its handshake, so a silent process looks unreachable.
-    if reactor.frameTLS != nil { timeouts.unreachable = timeouts.silent }
-    return timeouts
+    FoundingProbe.Timeouts(usesTLS: reactor.frameTLS != nil)
   }
 
   private func verdict(_ answers: [NodeID: Founding], _ logger: Logger)
@@ -93,16 +90,23 @@ package struct FoundingCheck: Sendable {
     if same.isEmpty, let error = host.foundingConflict({ answers[$0]?.replica }) {
       return .failure(error)
     }
-    // A founder that is merely late must not join, because groups may need its vote to begin.
-    let hasLostFolder = same.values.contains { peer in
+    let hasLostFolder = Self.hasLostFolder(
+      incarnation, founders: Set(host.groups.flatMap(\.members)), running: same)
+    if hasLostFolder { logger.notice("the cluster already exists; waiting to receive its state") }
+    return .success(hasLostFolder)
+  }
+
+  /// Whether a founder with a blank folder has had another one. A founder that is merely late must
+  /// not join, because groups may need its vote to begin.
+  static func hasLostFolder(
+    _ incarnation: UInt64, founders: Set<NodeID>, running: [NodeID: Founding]
+  ) -> Bool {
+    running.values.contains { peer in
       if peer.isEstablished { return true }
       if let recorded = peer.recordedFolder { return recorded != 0 && recorded != incarnation }
       // An older release does not tell, so assume it if empty nodes could be a majority.
-      let founders = Set(host.groups.flatMap(\.members))
-      return 2 * founders.count { same[$0] == nil } > founders.count
+      return 2 * founders.count { running[$0] == nil } > founders.count
     }
-    if hasLostFolder { logger.notice("the cluster already exists; waiting to receive its state") }
-    return .success(hasLostFolder)
   }
 }
 

@@ -30,6 +30,24 @@ extension ReplicaHost {
       && replicas.contains { $0 != nil } && replicas.allSatisfy { $0?.core.last ?? 0 == 0 }
   }
 
+  /// The error for a node whose `ClusterSearch` ran while its cluster was down, and assumed other
+  /// founders. Its folder is still blank, so its next start searches again.
+  private var missedCluster: ReplicationError? {
+    guard configuration.refitsBlankFolder else { return nil }
+    for peer in peerDirectory.ids {
+      guard
+        let other = refusal(of: peer).flatMap({ ReplicaAnnouncement(decoding: $0.announcement) }),
+        other.hasSeenLeader, other.founders.sorted() != configuration.founders?.sorted()
+      else { continue }
+      return ReplicationError(
+        .badConfiguration,
+        "node \(node) started with an empty data folder while cluster \"\(configuration.cluster)\" "
+          + "was down, and node \(peer) runs it now (not done: no second cluster was founded); "
+          + "start node \(node) again, and it joins")
+    }
+    return nil
+  }
+
   /// Stops a founder that must give way. Call it for each hello: the `FoundingCheck` misses a peer
   /// that begins to listen a moment later.
   func checkFoundingConflict() {
@@ -38,6 +56,9 @@ extension ReplicaHost {
     else { return }
     // After the handshake, which records the refusal or the peer.
     reactor.schedule(after: .zero) { [self] in
+      if !isStopping, isFounding, let error = missedCluster {
+        return fail(error, "stopping: the cluster already exists")
+      }
       // A node that has accepted no peer is no majority, and may yet meet its running cluster.
       guard !isStopping, isFounding, !folder.identity.peers.isEmpty else { return }
       let error = configuration.foundingConflict { peer in

@@ -19,7 +19,7 @@ extension HostConfiguration {
   }
 
   /// The incarnation of a folder that `isBlank`, or 0 if it is new; otherwise `nil`.
-  static func incarnation(ofBlank directory: String) -> UInt64? {
+  package static func incarnation(ofBlank directory: String) -> UInt64? {
     let count = max(1, SharedFolder.hostCount((try? Files.names(in: directory)) ?? []) ?? 1)
     guard isBlank(directory, reactors: count) else { return nil }
     let first = SharedFolder.path(HostShare(count: count), in: directory)

@@ -105,11 +105,10 @@ final class FoundingProbe: Endpoint {
   func received(_ connection: ConnectionID, frame: Bytes) {
     guard let peer = peer(on: connection) else { return }
     settle(peer)
-    guard let hello = try? WireHeader(verifying: frame.span, cluster: configuration.clusterHash),
-      hello.kind == .hello, let body = HelloBody.decode(frame)
-    else { return }
-    let answer = Founding(hello: hello, announcement: body.announcement)
-    answers[hello.sender] = answer
+    guard let (sender, answer) = Founding.decode(frame, cluster: configuration.clusterHash) else {
+      return
+    }
+    answers[sender] = answer
     if answer.isRunning { deadline = min(deadline, reactor.now + Self.grace) }
   }
 
@@ -119,6 +118,13 @@ final class FoundingProbe: Endpoint {
     question.dueAt = reactor.now + Self.retryDelay
     if reason != .timedOut { question.failures += 1 }
     questions[peer] = reason == .refused || question.failures == Self.failuresMax ? nil : question
+  }
+}
+
+extension FoundingProbe.Timeouts {
+  init(usesTLS: Bool) {
+    // A TLS connection opens after its handshake, so a silent process looks unreachable.
+    if usesTLS { unreachable = silent }
   }
 }
 
@@ -141,6 +147,14 @@ enum ProbeAnswer: UInt32 {
 }
 
 extension Founding {
+  /// The sender of a hello and what it tells; `nil` for any other frame.
+  static func decode(_ frame: Bytes, cluster: UInt64) -> (NodeID, Founding)? {
+    guard let hello = try? WireHeader(verifying: frame.span, cluster: cluster),
+      hello.kind == .hello, let body = HelloBody.decode(frame)
+    else { return nil }
+    return (hello.sender, Founding(hello: hello, announcement: body.announcement))
+  }
+
   init(hello: WireHeader, announcement: [UInt8]) {
     self.init(
       initialState: hello.chain, placement: hello.extra, isEstablished: hello.commit > Origin.none)

@@ -14,11 +14,11 @@ final class RemovalTracker {
   static let explanation =
     "this node was removed from the group and has no state: read at a member, or add it again"
 
-  init(_ host: ReplicaHost) {
+  init(_ host: ReplicaHost, isJoining: Bool) {
     self.host = host
     path = host.folder.path + "/removed"
     // A joining node expects to be added again.
-    isRemoved = Files.exists(path) && !host.configuration.isJoining
+    isRemoved = Files.exists(path) && !isJoining
   }
 
   func tick() {

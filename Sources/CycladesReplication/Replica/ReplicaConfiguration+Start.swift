@@ -1,4 +1,4 @@
-import CycladesPaxos
+package import CycladesPaxos
 package import CycladesTransport
 package import Logging
 
@@ -44,6 +44,27 @@ extension ReplicaConfiguration {
     return FoundingCheck(host, names: peerNames) { [node] peer, other in
       Founders.mismatch(founders, of: node, other.replica?.founders, of: peer)
     }
+  }
+
+  /// Runs a `ClusterSearch` until it ends or the task is cancelled; `nil` if the folder has data.
+  package func findCluster(
+    proposing founders: [NodeID], logger: Logger
+  ) async throws(ReplicationError) -> ClusterSearch.Verdict? {
+    guard HostConfiguration.incarnation(ofBlank: directory) != nil else { return nil }
+    let host = try host(founders: founders)
+    try host.validate()
+    let (verdicts, verdict) = AsyncStream.makeStream(of: ClusterSearch.Verdict.self)
+    let thread = try startThread(logger: logger) { reactor in
+      try ClusterSearch(
+        host, names: peerNames, usesTLS: tls != nil, resolver: NameResolver(reactor),
+        reactor: reactor, logger: logger
+      ) { verdict.yield($0) }.start()
+    }
+    let found = await verdicts.first { _ in true }
+    thread.stop()
+    await thread.finished()
+    guard let found else { throw .cancelled }
+    return found
   }
 
   /// Asks the peers for the announcement of a working group, before this node has a data folder.

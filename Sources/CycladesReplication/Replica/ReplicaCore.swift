@@ -11,6 +11,7 @@ final class ReplicaCore: BatchDelegate {
   let book: AddressBook
   private let proposer: ChangeProposer
   private let removal: RemovalTracker
+  private var addition: SelfAddition?
   private let tracker: LeadershipTracker
   private let onFailure: (ReplicationError) -> Void
   private var hasSeenLeader = false
@@ -34,7 +35,10 @@ final class ReplicaCore: BatchDelegate {
     book = AddressBook(host, names: configuration.peerNames, resolver: resolver)
     proposer = ChangeProposer(host, book: book, resolver: resolver)
     changes = ChangeRequester(host, proposer: proposer)
-    removal = RemovalTracker(host)
+    if configuration.joinsAutomatically, let address = configuration.peerNames[host.node] {
+      addition = SelfAddition(host, changes, address: address)
+    }
+    removal = RemovalTracker(host, isJoining: configuration.isJoining || addition != nil)
     tracker = LeadershipTracker(host, feed: feed, removal: removal)
     host.delegate = self
     tick()
@@ -51,6 +55,7 @@ final class ReplicaCore: BatchDelegate {
     tracker.tick()
     book.tick()
     proposer.tick()
+    addition?.tick()
     changes.tick()
     host.reactor.schedule(after: Self.tickInterval) { self.tick() }
   }
