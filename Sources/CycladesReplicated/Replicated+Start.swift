@@ -28,6 +28,8 @@ extension Replicated {
     _ initial: State, _ configuration: ReplicatedConfiguration, runner: CommandRunner<State>
   ) async throws(ReplicationError) -> Replicated {
     try initial.checkInitial()
+    let (configuration, isNew) = try await configuration.findingCluster()
+    try configuration.checkUnsharded()
     var resolved = try await configuration.resolved()
     // Handing leadership back to a preferred node would only interrupt `whileLeading`.
     resolved.timing.returnDelay = 0
@@ -51,6 +53,9 @@ extension Replicated {
       }
       services.removeAll()
       link.finish(replica.failure)
+    }
+    if isNew {
+      await configuration.awaitAddition { try await replica.add(configuration.node, at: $0) }
     }
     return Replicated(
       backend: ReplicaBackend(node: configuration.node, replica: replica, relay: relay), link: link)

@@ -29,6 +29,18 @@ public struct ReplicatedConfiguration: Sendable {
   /// Whether the group is already running. Set it for a node that will be added, and for one that
   /// has lost its data folder.
   public var isJoining = false
+  /// Whether the node finds out by itself if it founds the cluster or joins it, and adds itself at its
+  /// start unless it is a member. `founders` then counts only if no cluster exists.
+  ///
+  /// With an empty data folder, `start` waits until a running member answers, or all founders with
+  /// lower IDs have started. ``init(environment:)`` sets this.
+  public var joinsAutomatically = false
+  /// For `Sharded` and actors: this node's failure zone, which it sets at each start. The replicas of
+  /// a shard are spread over zones. `nil` keeps the zone that the cluster has for it.
+  public var zone: String?
+  /// For `Sharded` and actors: this node's relative share of the shards, from 0.01 to 100, which it
+  /// sets at each start. `nil` keeps the weight that the cluster has for it, at first 1.
+  public var weight: Double?
   /// The founding members, identical on all nodes.
   ///
   /// By default a node uses those that its data folder remembers. With a new folder it asks its
@@ -68,6 +80,10 @@ public struct ReplicatedConfiguration: Sendable {
   public var logger = Logger(label: "cyclades")
   /// Replaces `State.appVersion` for actors, whose state is built in.
   package var appVersion: Int?
+  /// What `findCluster` has found for an empty data folder.
+  var search: ClusterSearch.Verdict?
+  /// Whether errors name variables instead of fields.
+  var isFromEnvironment = false
 
   /// Makes a configuration with the defaults, which suit nodes in one data centre.
   public init(cluster: String, node: NodeID, peers: [NodeID: String], directory: String) {
@@ -81,13 +97,18 @@ public struct ReplicatedConfiguration: Sendable {
   /// tier. The other peers are only in `peerNames`.
   package func resolved() async throws(ReplicationError) -> ReplicaConfiguration {
     try validate()
-    let own = try await Self.resolve(peers[node]!, field: "peers[\(node)]")
+    let own = try await Self.resolve(
+      peers[node]!, field: isFromEnvironment ? "CYCLADES_PEERS" : "peers[\(node)]")
     var result = ReplicaConfiguration(
       cluster: cluster, node: node, peers: [node: own], directory: directory)
     result.peerNames = peers
-    if let listen { result.listen = try await Self.resolve(listen, field: "listen") }
+    if let listen {
+      result.listen = try await Self.resolve(
+        listen, field: isFromEnvironment ? "CYCLADES_LISTEN" : "listen")
+    }
     if let founders { result.founders = founders }
     result.isJoining = isJoining
+    result.joinsAutomatically = joinsAutomatically
     result.requiresFounders = true
     result.timing = Timing(heartbeat: heartbeatInterval, electionTimeout: electionTimeout)
     result.limits.timeout = requestTimeout
@@ -127,12 +148,15 @@ public struct ReplicatedConfiguration: Sendable {
         + "hour at most")
     try require((1...64).contains(reactors), "`reactors` must be between 1 and 64")
     try require(storedBytesMax ?? 1 > 0, "`storedBytesMax` must be positive")
+    try require(zone?.utf8.count ?? 0 <= 255, "`zone` may have at most 255 bytes")
+    try require(Self.weights.contains(weight ?? 1), "`weight` must be between 0.01 and 100")
     try require(requestTimeout > .zero, "`requestTimeout` must be positive")
     try require(
       (1...Self.commandBytesLimit).contains(commandBytesMax),
       "`commandBytesMax` must be between 1 and \(Self.commandBytesLimit)")
   }
 
+  static let weights = 0.01...100
   /// A larger command would not fit into the bytes that may be pending.
   private static let commandBytesLimit = HostLimits().requestBytesPendingMax
 

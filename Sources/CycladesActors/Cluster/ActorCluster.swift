@@ -85,6 +85,8 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     try options.validate()
     let types = try ActorTypes(actors)
     try await types.checkMethods()
+    // Here, so that the node waits for its shards only once it can run their actors.
+    let (configuration, isNew) = try await configuration.findingCluster()
     var versioned = configuration
     versioned.appVersion = options.appVersion
     let sharded = try await Sharded.start(
@@ -105,9 +107,12 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     }
     let backend = Backend(sharded: sharded, stop: sharded.stop, finished: sharded.finished)
     let cluster = ActorCluster(node: configuration.node, types, options, runtimes, backend)
-    guard configuration.isJoining else { return cluster }
+    if isNew {
+      await configuration.awaitAddition { _ in try await sharded.addItself(configuration) }
+    }
+    guard configuration.isJoining, !isNew else { return cluster }
     do {
-      try await sharded.add(configuration.node, at: configuration.peers[configuration.node]!)
+      try await sharded.addItself(configuration)
     } catch {
       await cluster.stop()
       throw error

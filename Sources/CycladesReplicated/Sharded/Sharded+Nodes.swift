@@ -36,6 +36,12 @@ extension Sharded {
     }
   }
 
+  /// Adds this node as it is configured, so that its shards move only once.
+  package func addItself(_ configuration: ReplicatedConfiguration) async throws(ReplicationError) {
+    try await add(
+      node, at: configuration.peers[node]!, zone: configuration.zone, weight: configuration.weight)
+  }
+
   /// Changes the zone or weight of a node, and returns when the shards have moved accordingly.
   /// `nil` keeps a value. Throws like ``add(_:at:zone:weight:timeout:)``.
   public func update(

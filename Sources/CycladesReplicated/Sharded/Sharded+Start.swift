@@ -32,6 +32,7 @@ extension Sharded {
     _ configuration: ReplicatedConfiguration, runner: CommandRunner<State>
   ) async throws(ReplicationError) -> Sharded {
     try initial.checkInitial()
+    let (configuration, isNew) = try await configuration.findingCluster()
     let resolved = try await configuration.resolved()
     let logger = configuration.logger
     func settings(_ founders: [NodeID]) throws(ReplicationError) -> ShardSettings {
@@ -49,6 +50,9 @@ extension Sharded {
       founders = announcement.founders
     }
     let agreed = try settings(founders ?? Array(configuration.peers.keys))
+    if let announcement = configuration.search?.announcement {
+      try agreed.check(joining: announcement)
+    }
     var host = try agreed.applied(
       to: resolved.host(founders: agreed.founders),
       appVersion: configuration.appVersion ?? State.appVersion,
@@ -65,11 +69,15 @@ extension Sharded {
       try ShardNode(
         initial, agreed, host, addresses: configuration.peers,
         skipping: configuration.skippedCommands, runner: runner, replicas: replicas,
-        siblings: siblings,
+        siblings: siblings, registration: configuration.registration,
         evictionGrace: configuration.evictionGrace, reactor: reactor,
         resolver: NameResolver(reactor), logger: logger, onFailure: onFailure)
     }
-    return Sharded(node: configuration.node, agreed, threads, replicas: replicas)
+    let sharded = Sharded(node: configuration.node, agreed, threads, replicas: replicas)
+    if isNew {
+      await configuration.awaitAddition { _ in try await sharded.addItself(configuration) }
+    }
+    return sharded
   }
 
   /// Starts a node like ``start(_:shards:replicationFactor:_:)``, runs `body`, and stops the node

@@ -18,6 +18,7 @@ final class MapTracker {
   private let address: String
   private let logger: Logger
   private var evictions: Evictions
+  private var registration: Registration
   private var isUpdating = false
   private var broadcast: (epoch: UInt64, at: Instant)?
   /// Since when all nodes have been connected, while the cluster has no ID.
@@ -28,11 +29,15 @@ final class MapTracker {
   /// have started.
   private static let foundingTime = Duration.seconds(3)
 
-  init(_ client: GroupClient, address: String, evictionGrace: Duration?, logger: Logger) {
+  init(
+    _ client: GroupClient, address: String, _ registration: Registration, evictionGrace: Duration?,
+    logger: Logger
+  ) {
     self.logger = logger
     evictions = Evictions(client.settings, grace: evictionGrace)
     self.client = client
     self.address = address
+    self.registration = registration
     map = client.settings.foundingMap
     plan = client.settings.plan(for: map)
   }
@@ -88,7 +93,8 @@ final class MapTracker {
       isUpdating = true
       refresh { [self] _ in isUpdating = false }
     } else if host.configuration.share.has(client.settings.mapGroup),
-      let command = announcement ?? proposedOrigin()
+      let command = registration.command(for: host.configuration.node, at: address, in: map)
+        ?? announcement ?? proposedOrigin()
     {
       isUpdating = true
       client.change(command) { [self] _ in refresh { [self] _ in isUpdating = false } }

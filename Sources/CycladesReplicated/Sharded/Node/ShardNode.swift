@@ -46,7 +46,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     _ initial: State, _ settings: ShardSettings, _ configuration: HostConfiguration,
     addresses: [NodeID: String], skipping skipped: Set<CommandPosition> = [],
     runner: CommandRunner<State> = CommandRunner(), replicas: [ReplicaEvents] = [],
-    siblings: SiblingLink? = nil,
+    siblings: SiblingLink? = nil, registration: Registration = Registration(),
     evictionGrace: Duration?, reactor: Reactor, resolver: NameResolver, logger: Logger,
     onFailure: @escaping (ReplicationError) -> Void
   ) throws(ReplicationError) {
@@ -79,7 +79,8 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     }
     self.logger = logger
     tracker = MapTracker(
-      client, address: addresses[configuration.node]!, evictionGrace: evictionGrace, logger: logger)
+      client, address: addresses[configuration.node]!, registration, evictionGrace: evictionGrace,
+      logger: logger)
     peers = PeerKeeper(client, tracker, names: addresses, resolver: resolver)
     self.onFailure = onFailure
     owner.node = self

@@ -12,8 +12,7 @@ struct ShardSettings {
 
   static let shardsMax = 1024
   static let replicationFactorMax = 9
-  /// The top half of `fingerprint`: "SH" and the version of the formats.
-  private static let format: UInt64 = 0x5348_0001
+  private static let format = ReplicatedConfiguration.shardedFormat
 
   init(shards: Int, replicationFactor: Int, founders: [NodeID]) {
     self.shards = shards
@@ -88,7 +87,9 @@ struct ShardSettings {
     throws(ReplicationError) -> HostConfiguration
   {
     try validate()
-    try check(folder: host.directory)
+    if !host.refitsBlankFolder || HostConfiguration.incarnation(ofBlank: host.directory) == nil {
+      try check(folder: host.directory)
+    }
     var host = host
     (host.groups, host.founders, host.initialState) = (groups, founders, fingerprint)
     host.app = AppSettings(

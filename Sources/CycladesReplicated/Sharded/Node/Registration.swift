@@ -1,0 +1,29 @@
+import CycladesPaxos
+
+/// What a node's configuration asks of the map. It is applied once for each start, so that later
+/// calls can update or remove the running node.
+struct Registration {
+  var addsItself = false
+  var zone: String?
+  var weight: Double?
+
+  /// The next command for a confirmed map; `nil` if there is nothing to do now.
+  mutating func command(for node: NodeID, at address: String, in map: ShardMap) -> ShardMap.Command?
+  {
+    let id = node.rawValue
+    guard let own = map[node] else {
+      return addsItself ? .add(id: id, address: address, zone: zone, weight: weight) : nil
+    }
+    // A removal that is under way continues: the node may have been started for it.
+    addsItself = false
+    if own.zone == zone { zone = nil }
+    if own.weight == weight { weight = nil }
+    return zone == nil && weight == nil ? nil : .update(id: id, zone: zone, weight: weight)
+  }
+}
+
+extension ReplicatedConfiguration {
+  var registration: Registration {
+    Registration(addsItself: joinsAutomatically, zone: zone, weight: weight)
+  }
+}
