@@ -239,7 +239,8 @@ let package = Package(
       "CycladesActors",
       [
         "CycladesState", "CycladesTransport", "CycladesReplication", "CycladesReplicated",
-        "CycladesPaxos", "CycladesSupport", "CCycladesMethods", logging, deque, heap, trees,
+        "CycladesPaxos", "CycladesOperations", "CycladesSupport", "CCycladesMethods", logging,
+        deque, heap, trees,
         lifecycle, tracing,
       ]),
     library(

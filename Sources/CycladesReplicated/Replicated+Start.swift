@@ -45,7 +45,6 @@ extension Replicated {
         ) { configuration.logger.warning("\($0)") })
     }
     let services = NodeServices()
-    replica.serveClients(ClientGateway.handler([replica.calls], CommandCoder<State>(), services))
     let relay = Task.detached {
       for await now in replica.leadership {
         link.leadershipChanged(leader: now.leader, token: now.token.map(FencingToken.init))
@@ -54,11 +53,14 @@ extension Replicated {
       services.removeAll()
       link.finish(replica.failure)
     }
+    let replicated = Replicated(
+      backend: ReplicaBackend(node: configuration.node, replica: replica, relay: relay), link: link)
+    await replicated.limitMemory(configuration)
+    replica.serveClients(ClientGateway.handler([replica.calls], replicated.coder, services))
     if isNew {
       await configuration.awaitAddition { try await replica.add(configuration.node, at: $0) }
     }
-    return Replicated(
-      backend: ReplicaBackend(node: configuration.node, replica: replica, relay: relay), link: link)
+    return replicated
   }
 
   /// Starts a replica like ``start(_:_:)``, runs `body`, and stops the replica however `body` ends.

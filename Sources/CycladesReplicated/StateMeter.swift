@@ -53,11 +53,10 @@ struct StateMeter<State: ReplicatedState>: Sendable {
 
 extension Replicated {
   /// Every replica holds the whole state, so none needs to tell the others.
-  func limitingMemory(_ configuration: ReplicatedConfiguration) async -> Replicated {
+  func limitMemory(_ configuration: ReplicatedConfiguration) async {
     await StateMeter(configuration, shards: 1, coder)?.start { [self] _ in
       if link.isFinished { throw CancellationError() }
       return try? await read(isStale: true) { $0 }
     }
-    return self
   }
 }

@@ -67,7 +67,9 @@ extension ActorCluster {
   private func invocation<Actor: DistributedActor>(
     of target: RemoteCallTarget, on actor: Actor, _ encoder: ActorInvocationEncoder
   ) throws(ActorError) -> Invocation where Actor.ID == ActorAddress {
-    if runtimes.isEmpty { throw ActorError(.interrupted, actor.id, .notDone, "it is a dry run") }
+    if runtimes.isEmpty, client == nil {
+      throw ActorError(.interrupted, actor.id, .notDone, "it is a dry run")
+    }
     guard let type = types[Actor.self] else {
       throw ActorError(.unknownActor, actor.id, .notDone, "list its type in `actors` on all nodes")
     }
@@ -78,12 +80,7 @@ extension ActorCluster {
     return Invocation(method: method, arguments: encoder.arguments)
   }
 
-  /// Returns the encoded result.
-  nonisolated(nonsending) func call(
-    _ actor: ActorAddress, _ invocation: Invocation, _ recorder: CallRecorder?
-  ) async throws
-    -> SmallBytes
-  {
+  @inline(__always) func checkSizes(_ actor: ActorAddress, _ invocation: Invocation) throws {
     guard actor.key.utf8.count <= ActorOptions.keyBytesMax else {
       throw ActorError(.tooLarge, actor, .notDone, "a key may have at most 1,024 bytes")
     }
@@ -91,22 +88,43 @@ extension ActorCluster {
       let reason = "the arguments have \(invocation.byteCount) bytes, above `messageBytesMax`"
       throw ActorError(.tooLarge, actor, .notDone, reason)
     }
+  }
+
+  /// Returns the encoded result.
+  nonisolated(nonsending) func call(
+    _ actor: ActorAddress, _ invocation: Invocation, _ recorder: CallRecorder?
+  ) async throws
+    -> SmallBytes
+  {
+    try checkSizes(actor, invocation)
     if let recorder {
       try recorder.add(invocation, to: actor)
       return .empty
     }
     var request = Request(actor: actor, invocation: invocation)
-    let turn = Turn.current.flatMap { $0.beginAwaiting(actor) ? $0 : nil }
+    let turn = Turn.current.flatMap { client == nil && $0.beginAwaiting(actor) ? $0 : nil }
     defer { turn?.endAwaiting(actor) }
     if let turn { request.callers = turn.callers + [turn.actor] }
     if let first = request.callers.firstIndex(of: actor) {
       return try CallResult.cycle(request.callers[first...] + [actor]).get(actor)
     }
     let shard = actor.key.shard(among: options.shards)
+    if client != nil || IdempotencyScope.current != nil {
+      return try await ActorTracing.call(request) { try await submitIdentified($0, to: shard) }
+    }
     return try await ActorTracing.call(request) { try await submit($0, to: shard) }
   }
 
   nonisolated(nonsending) func submit(_ request: Request, to shard: Int) async throws -> SmallBytes
+  {
+    if let client { return try await client.call(request, key: nil, to: shard) }
+    let result = try await result(of: request, at: shard)
+    if let blame = result.blame { Turn.current?.blame = blame }
+    return try result.get(request.actor)
+  }
+
+  @inline(__always) nonisolated(nonsending) func result(of request: Request, at shard: Int)
+    async throws -> CallResult
   {
     let reply: SmallBytes
     do throws(ReplicationError) {
@@ -117,8 +135,6 @@ extension ActorCluster {
       let outcome: ActorError.Outcome = error.code == .notDone ? .notDone : .unknown
       throw ActorError(.interrupted, request.actor, outcome, "the task was cancelled")
     }
-    let result = CallResult(decoding: reply)
-    if let blame = result.blame { Turn.current?.blame = blame }
-    return try result.get(request.actor)
+    return CallResult(decoding: reply)
   }
 }

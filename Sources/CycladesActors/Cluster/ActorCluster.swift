@@ -1,3 +1,4 @@
+import CycladesOperations
 public import CycladesReplicated
 import CycladesState
 import CycladesTransport
@@ -8,7 +9,7 @@ package import Logging
   public import ServiceLifecycle
 #endif
 
-/// One node of a cluster of ``DurableActor``s.
+/// One node of a cluster of ``DurableActor``s, or a client of it.
 ///
 /// ```swift
 /// let cluster = try await ActorCluster.start(configuration, actors: [Cart.self])
@@ -26,20 +27,28 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     var finished: (@Sendable () async -> Void)?
   }
 
-  /// The ID of this node.
+  /// The ID of this node; 0 for a client.
   public let node: NodeID
   let options: ActorOptions
   let types: ActorTypes
   /// Each has every *n*th shard.
   let runtimes: [RuntimeHandle]
   let backend: Backend
+  /// Takes the place of the runtimes in a client.
+  let client: ActorClient?
+  private let memory: MemoryLimit?
   /// Ends when every caller has been told of the stop.
   private let lifetime: Task<Void, Never>?
 
   init(
     node: NodeID, _ types: ActorTypes, _ options: ActorOptions, _ runtimes: [RuntimeHandle],
-    _ backend: Backend, executor: any TaskExecutor = MethodExecutor.shared
+    _ backend: Backend, executor: any TaskExecutor = MethodExecutor.shared,
+    client: ActorClient? = nil
   ) {
+    self.client = client
+    memory = options.storedBytesMax.map {
+      MemoryLimit(bytesMax: $0, node: node, shards: options.shards)
+    }
     (self.node, self.types, self.options) = (node, types, options)
     (self.runtimes, self.backend) = (runtimes, backend)
     lifetime = backend.finished.map { finished in
@@ -50,6 +59,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     }
     for (index, runtime) in runtimes.enumerated() {
       runtime.post {
+        $0.memory = self.memory
         $0.start(index, of: runtimes, types.kinds, on: executor) { await self.perform($0) }
       }
     }
@@ -82,6 +92,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     _ configuration: ReplicatedConfiguration, actors: [any DurableActor.Type],
     options: ActorOptions = ActorOptions()
   ) async throws(ReplicationError) -> ActorCluster {
+    let options = options.completed(by: configuration)
     try options.validate()
     let types = try ActorTypes(actors)
     try await types.checkMethods()
@@ -107,6 +118,9 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     }
     let backend = Backend(sharded: sharded, stop: sharded.stop, finished: sharded.finished)
     let cluster = ActorCluster(node: configuration.node, types, options, runtimes, backend)
+    sharded.services.register(.actors) { request throws(ReplicationError) in
+      try await cluster.answer(client: request)
+    }
     if isNew {
       await configuration.awaitAddition { _ in try await sharded.addItself(configuration) }
     }
@@ -147,6 +161,10 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     }
   }
 
+  func memoryError(of actor: ActorAddress) -> ActorError {
+    ActorError(.memoryLimit, actor, .notDone, "there is no room to store more: \(memory!.refusal)")
+  }
+
   // MARK: Actors
 
   /// A reference to an actor, which need not be stored yet. Making one costs no message.
@@ -179,12 +197,17 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
 
   /// The nodes of the cluster, in ascending order.
   public func nodes() async throws(ReplicationError) -> [NodeID] {
-    try await backend.sharded?.nodes() ?? [node]
+    if let client { return try await client.nodes(.nodes) }
+    return try await backend.sharded?.nodes() ?? [node]
   }
 
   /// Moves a node's shards to the others and removes it for good. It may be dead, or be this one.
   /// Throws as `Sharded.remove` does.
   public func remove(_ node: NodeID) async throws(ReplicationError) {
+    if let client {
+      try await client.nodes(.remove(node))
+      return
+    }
     guard let sharded = backend.sharded else {
       throw ReplicationError(.notDone, "only a cluster with data folders has nodes (not done)")
     }
@@ -193,6 +216,10 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
 
   /// Removes this node from the cluster for good, and stops it.
   public func leave() async throws(ReplicationError) {
+    guard client == nil else {
+      throw ReplicationError(
+        .notDone, "a client is no node, so it cannot leave: call stop() (not done)")
+    }
     try await remove(node)
     await stop()
   }
@@ -211,7 +238,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   }
 
   /// Hands this node's actors over and stops it. It stays in the cluster. Its running methods are
-  /// cancelled and run again elsewhere, and the calls that it has made throw.
+  /// cancelled and run again elsewhere, and the calls that it has made throw. A client disconnects.
   public func stop() async {
     await backend.stop()
     await lifetime?.value

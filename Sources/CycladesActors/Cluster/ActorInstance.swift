@@ -104,6 +104,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       return try await actor.whenLocal { try self.change(of: $0, request) }!
     } catch StateTracker.Refusal.tooLarge(let reason) {
       throw ActorError(.tooLarge, actor.id, .notDone, reason)
+    } catch StateTracker.Refusal.memoryLimit {
+      throw actor.actorSystem.memoryError(of: actor.id)
     } catch StateTracker.Refusal.unreadable(let cause) {
       throw ActorError(.coding, actor.id, .notDone, "its state could not be read back: \(cause)")
     } catch {

@@ -7,6 +7,8 @@ final class ActorType: Sendable {
   let name: String
   /// By the compiler's symbol, the name of a method.
   let methodNames: [String: String]
+  /// For renamed methods, the name that idempotency keys go on using.
+  let earlierNames: [String: String]
   /// By current or earlier name.
   private let methods: [String: Method]
   /// The same, for a search by bytes.
@@ -38,6 +40,7 @@ final class ActorType: Sendable {
     }
     name = Actor.typeName
     pipelinesCalls = Actor.pipelinesCalls
+    earlierNames = Dictionary(Actor.renamedMethods.map { ($1, $0) }, uniquingKeysWith: min)
     dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
     perform = { [shared = ActorInstance<Actor>.Shared()] in
       await ActorType.perform($0, $1, on: Actor.self, shared, $2)
@@ -114,13 +117,18 @@ final class ActorType: Sendable {
       run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
     }
     if let request = changeRequest(after: run, method, cluster.options) {
-      do {
+      do throws(ActorError) {
         run.state = try await instance.change(request)
+        if request.growthMax < 0, run.state == nil, !request.deletes {
+          throw cluster.memoryError(of: run.turn.actor)
+        }
         if request.deletedState != nil { run.instance = nil }
         return
       } catch {
         run.result = .failure(error.code, error.message)
       }
+    } else if run.room < 0, run.result.isFromMethod {
+      run.result = .failure(.memoryLimit, cluster.memoryError(of: run.turn.actor).message)
     }
     if await !instance.rollBack(in: cluster) { run.instance = nil }
   }
@@ -136,7 +144,8 @@ final class ActorType: Sendable {
         .tooLarge, "its result has \(value.count) bytes, above `messageBytesMax`")
       return nil
     }
-    let byteCount = (run.rules.runsCalls ? value.count : 0) + (effects?.byteCount ?? 0)
+    let resultByteCount = run.rules.runsCalls ? value.count + (run.work.key?.byteCount ?? 0) : 0
+    let byteCount = resultByteCount + (effects?.byteCount ?? 0)
     if effects != nil, byteCount > run.rules.commitBytesMax {
       run.result = .failure(
         .tooLarge, "its changes have \(byteCount) bytes, more than `commandBytesMax`")
@@ -150,11 +159,17 @@ final class ActorType: Sendable {
       return nil
     }
     run.effects = effects
+    var growthMax = run.rules.room
+    if growthMax != .max, run.rules.runsCalls {
+      // What a message sends or schedules takes its own place.
+      growthMax = run.room - (effects?.addsWork == true ? effects!.byteCount : 0)
+    }
     return ChangeRequest(
       isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
       hasEffects: effects != nil, deletes: effects?.deletes == true, deletedState: deletedState,
       allowsDeltas: run.rules.allowsDeltas, changeBytesMax: run.rules.commitBytesMax - byteCount,
-      stateBytesMax: options.stateBytesMax, collectionBytesMax: options.collectionBytesMax)
+      stateBytesMax: options.stateBytesMax, collectionBytesMax: options.collectionBytesMax,
+      growthMax: growthMax)
   }
 
   // MARK: Dry runs

@@ -36,12 +36,17 @@ public final class InMemoryActors: Sendable {
     }
     let backend = ActorCluster.Backend(stop: { thread.stop() }, finished: thread.finished)
     cluster = ActorCluster(node: 1, types, options, [runtime], backend)
+    runtime.post { $0.manualTime = 0 }
   }
 
   private func withShard<Value: Sendable>(_ body: @escaping @Sendable (MemoryShard) -> Value) async
     -> Value?
   {
-    await cluster.runtimes[0].call { body($0.access as! MemoryShard) }
+    await cluster.runtimes[0].call { runtime in
+      let shard = runtime.access as! MemoryShard
+      defer { runtime.manualTime = shard.time }
+      return body(shard)
+    }
   }
 
   /// Waits until all messages have run, except those that have failed and wait to be retried.
@@ -88,6 +93,7 @@ private final class MemoryShard: ShardAccess {
     let next = machine.effects.nextDeadline ?? .max
     time = max(time, min(next, end))
     machine.advance(to: time)
+    while machine.effects.nextKeyExpiry ?? .max <= time { machine.advance(to: time) }
     return next <= end
   }
 

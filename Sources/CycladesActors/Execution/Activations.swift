@@ -23,6 +23,8 @@ final class Activation: @unchecked Sendable {
     var appVersion: Int32 = 1
     /// For the result, the state and the effects of one method.
     var commitBytesMax = 0
+    /// What is left of `storedBytesMax`.
+    var room = Int.max
   }
 
   let actor: ActorAddress

@@ -41,6 +41,9 @@ final class MethodRun: @unchecked Sendable {
 
   var trace: [String: String] { work.trace }
 
+  /// What the call's idempotency key and result leave of `storedBytesMax`.
+  var room: Int { rules.room - (work.key.map { $0.byteCount + result.encoded.count } ?? 0) }
+
   var retryKey: OverdueRuns.Key {
     .init(actor: turn.actor, method: work.method, message: work.message?.number)
   }

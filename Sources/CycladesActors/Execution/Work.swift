@@ -22,6 +22,7 @@ final class Work: @unchecked Sendable {
     var callers: [ActorAddress] = []
     var trace: [String: String] = [:]
     var permit: SuspectPermit?
+    var identity: CallIdentity?
   }
 
   /// `nil` for a message.
@@ -51,6 +52,9 @@ final class Work: @unchecked Sendable {
   var message: Message? { extras?.message }
   var callers: [ActorAddress] { extras?.callers ?? [] }
   var trace: [String: String] { extras?.trace ?? [:] }
+  var identity: CallIdentity? { extras?.identity }
+  var key: CallKey? { extras?.identity?.key }
+  var clientCall: CallID? { extras?.identity?.client?.id }
 
   func begin(_ record: borrowing CallRecord, from origin: NodeID, at now: Instant) {
     call = Call(id: record.id, origin: origin, receivedAt: now, isRetry: record.isRetry)
@@ -60,6 +64,21 @@ final class Work: @unchecked Sendable {
     extras?.callers = record.callers
     extras?.trace = record.trace
   }
+
+  /// Replaces the invocation with the one that it wraps, if any.
+  func unwrapIdentity() -> CallIdentity? {
+    guard let (identity, offset) = invocation.withBytes({ CallIdentity.unwrap($0) }) else {
+      return nil
+    }
+    invocation = invocation[offset..<invocation.count]
+    if extras == nil { extras = Extras() }
+    extras?.identity = identity
+    if identity.client?.isRetry == true { call?.isRetry = true }
+    return identity
+  }
+
+  /// The idempotency key under which the result is to be kept.
+  var keptKey: CallKey? { key.flatMap { CallResult(decoding: result).isFromMethod ? $0 : nil } }
 
   func begin(_ message: Message, _ permit: SuspectPermit?) {
     invocation = SmallBytes(Reply.bytes(message.invocation.append))

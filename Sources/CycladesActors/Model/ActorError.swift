@@ -17,6 +17,8 @@ public struct ActorError: Error, CustomStringConvertible {
     public static let tooLarge = Code(description: "tooLarge")
     /// Too many calls or messages are waiting.
     public static let overloaded = Code(description: "overloaded")
+    /// The call would store more, and a node has reached ``ActorOptions/storedBytesMax``.
+    public static let memoryLimit = Code(description: "memoryLimit")
     /// The method, or the call as a whole, took too long.
     public static let timeout = Code(description: "timeout")
     /// Actors wait for each other.
@@ -91,6 +93,11 @@ enum CallResult: Sendable {
   }
 
   var isValue: Bool { if case .value = self { true } else { false } }
+
+  /// Whether the method itself has returned or thrown this, so that an idempotency key keeps it.
+  var isFromMethod: Bool {
+    if case .failure(let code, _, _) = self { code == .threw } else { true }
+  }
 
   /// Why the method failed, in few enough bytes to be stored.
   var reason: String {

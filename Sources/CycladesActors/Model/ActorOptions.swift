@@ -21,6 +21,10 @@ public struct ActorOptions: Sendable {
   public var stateBytesMax = 4 << 20
   /// The most bytes in the encoded entries of all durable collections of an actor.
   public var collectionBytesMax = 1 << 30
+  /// The most bytes that a node's replicas store in states, timers and idempotency keys. There,
+  /// calls that would store more are refused, and such messages wait. `nil` takes the value of the
+  /// node's configuration, which by default has no limit.
+  public var storedBytesMax: Int?
   /// The most bytes in the arguments of a call or message, and in a result.
   public var messageBytesMax = 1 << 20
   /// The most calls that wait for one actor.
@@ -41,6 +45,12 @@ public struct ActorOptions: Sendable {
   /// Makes the default options.
   public init() {}
 
+  func completed(by configuration: ReplicatedConfiguration) -> ActorOptions {
+    var options = self
+    options.storedBytesMax = storedBytesMax ?? configuration.storedBytesMax
+    return options
+  }
+
   func validate() throws(ReplicationError) {
     guard (1...Int(Int32.max)).contains(appVersion) else {
       throw ReplicationError(
@@ -53,6 +63,7 @@ public struct ActorOptions: Sendable {
       "methodTimeout": methodTimeout > .zero, "idleTimeout": idleTimeout > .zero,
       "activationsMax": activationsMax > 0, "stateBytesMax": stateBytesMax > 0,
       "collectionBytesMax": collectionBytesMax > 0,
+      "storedBytesMax": storedBytesMax.map { $0 > 0 } ?? true,
       "messageBytesMax": messageBytesMax > 0, "queuedCallsMax": queuedCallsMax > 0,
       "mailboxMax": mailboxMax > 0, "messageAttemptsMax": messageAttemptsMax.map { $0 > 0 } ?? true,
     ]
@@ -85,4 +96,6 @@ package enum ActorBug: CaseIterable, Sendable {
   case survivesPredecessor
   /// A throw leaves the changed entries of durable collections.
   case throwKeepsEntries
+  /// A call does not wait for another with the same idempotency key.
+  case concurrentKeyRunsTwice
 }

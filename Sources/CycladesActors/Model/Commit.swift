@@ -20,6 +20,9 @@ struct TurnEffects: Sendable {
     }
   }
 
+  /// Whether it sends a message or sets a timer.
+  var addsWork: Bool { !messages.isEmpty || timers.contains { $0.setting != nil } }
+
   fileprivate var flags: CommitFlags {
     (deletes ? CommitFlags.deletes : []).union(discardsMessages ? .discardsMessages : [])
   }

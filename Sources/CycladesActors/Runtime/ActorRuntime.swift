@@ -29,6 +29,10 @@ final class ActorRuntime {
   let bug: ActorBug?
   var counts = ActorCounts()
   var slots = WorkPool()
+  /// Set before the start, if there is a limit.
+  var memory: MemoryLimit?
+  /// The log time of actors in memory, which their test controls.
+  var manualTime: UInt64?
   private(set) var kinds: [String: ActorKind] = [:]
   /// Read once for each batch of calls.
   private(set) var wallClockMilliseconds: UInt64 = 0
@@ -132,6 +136,7 @@ final class ActorRuntime {
       term(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
     }
     backpressure.tick()
+    memory?.tick(self)
     calls.tick()
     for method in workers.tick(
       at: reactor.now, timeout: options.methodTimeout, probeInterval: DeadlockProbe.interval)
@@ -141,6 +146,9 @@ final class ActorRuntime {
     if !isWatchScheduled { watch() }
     reactor.schedule(after: Self.tickInterval, tick)
   }
+
+  /// About the time that the next log entry would have.
+  var logTime: UInt64 { manualTime ?? reactor.wallClockMilliseconds }
 
   func shard(of actor: ActorAddress) -> UInt32 { UInt32(actor.key.shard(among: options.shards)) }
 

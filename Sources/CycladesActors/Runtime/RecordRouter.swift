@@ -1,5 +1,6 @@
 import CycladesReplicated
 import CycladesState
+import CycladesTransport
 
 /// Passes the records that arrive at a reactor to its leaders and callers, or to the reactor that has
 /// their shard.
@@ -83,6 +84,7 @@ final class RecordRouter: ShardObserver {
         isPending ? .pending(id) : .redirect(id, leader: nil, isVoid: false), about: shard,
         to: sender)
     case .pending(let id): runtime.calls.confirmed(id, in: shard, by: sender)
+    case .memory(let isFull): runtime.memory?.note(sender, isFull: isFull, at: runtime.reactor.now)
     case .probe(let path, let turn):
       if let leader = runtime.leader(of: shard) {
         return DeadlockProbe(path: path, run: turn).arrive(at: leader, runtime)

@@ -119,10 +119,12 @@ final class Scheduler {
   /// while it is being rebuilt.
   ///
   /// - Parameter expired: Takes a call whose caller has timed out.
-  func dispatch(isUpgraded: Bool, refusals: Refusals?, expired: (Work) -> Void) -> Bool {
+  func dispatch(isUpgraded: Bool, refusals: Refusals?, expired: (Work, Activation) -> Void) -> Bool
+  {
     if ready.isEmpty { return true }
     let now = runtime.reactor.now
     var replica: ActorShard?
+    let room = runtime.memory?.room ?? .max
     for activation in ready {
       activation.isReady = false
       if activation.heldByteCount >= Activation.heldBytesMax { continue }
@@ -140,7 +142,7 @@ final class Scheduler {
         now.nanoseconds - call.receivedAt.nanoseconds > runtime.callNanosecondsMax
       {
         activation.callCount -= 1
-        expired(activation.queue.popFirst()!)
+        expired(activation.queue.popFirst()!, activation)
       }
       if activation.mayHaveMessages, activation.uncommittedCount == 0,
         activation.prefersMessage || activation.queue.isEmpty
@@ -157,7 +159,8 @@ final class Scheduler {
       activation.rules = .init(
         runsCalls: runsCalls, runsAhead: runsAhead, refusals: refusals,
         allowsDeltas: isUpgraded, appVersion: appVersion,
-        commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count)
+        commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count,
+        room: room)
       activation.prefersMessage = runsCalls
       activation.isRunning = true
       runningCount += 1

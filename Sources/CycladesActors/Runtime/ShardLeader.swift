@@ -19,14 +19,19 @@ final class ShardLeader {
   private let relay: MessageRelay
   private(set) var calls = IncomingCalls()
   private var hasNewEvents = false
+  private var identified = IdentifiedCalls()
+  private let startedAt: Instant
 
   /// A message that was only near a crash is set aside after this many.
   private static let suspicionsMax = 2
+  /// How long a new leader may take to learn that all nodes run this release.
+  private static let upgradeGrace = Duration.seconds(5)
 
   init(_ shard: UInt32, _ machine: TypedMachine<ActorShard>, _ runtime: ActorRuntime) {
     self.shard = shard
     self.runtime = runtime
     epoch = machine.state.epoch
+    startedAt = runtime.reactor.now
     gate = OutputGate(shard, machine.state, runtime)
     scheduler = Scheduler(shard, machine, runtime)
     relay = MessageRelay(shard, machine, gate, runtime)
@@ -68,6 +73,7 @@ final class ShardLeader {
   /// Releases what has committed, starts what can run, and proposes the next batch.
   func step() {
     gate.release(ended)
+    runtime.memory?.measure(shard, runtime)
     if hasResigned { return }
     let wasUpgraded = gate.isUpgraded
     gate.checkFormat()
@@ -81,9 +87,12 @@ final class ShardLeader {
     let refusals = runtime.backpressure.refusals(andShards: relay.backedUp)
     let isCurrent = scheduler.dispatch(
       isUpgraded: gate.isUpgraded, refusals: refusals
-    ) {
-      calls.remove($0.call!.id)
-      runtime.slots.release($0)
+    ) { work, activation in
+      if let identity = work.identity {
+        runtime.later { [self] in admitDuplicates(of: identity, activation) }
+      }
+      calls.remove(work.call!.id)
+      runtime.slots.release(work)
     }
     if isCurrent { gate.proposeNext(expectsWork: !scheduler.isIdle) } else { resign() }
   }
@@ -116,9 +125,61 @@ final class ShardLeader {
     let work = runtime.slots.take()
     work.begin(record, from: origin, at: now)
     calls.insert(work, id)
-    activation.queue.append(work)
     activation.callCount += 1
+    if CallIdentity.mayWrap(record.invocation), let identity = work.unwrapIdentity() {
+      let isFirst =
+        runtime.bug == .concurrentKeyRunsTwice
+        || identified.begin(work, identity, of: activation.actor)
+      if isFirst, !admit(work, activation) { admitDuplicates(of: identity, activation) }
+      return
+    }
+    activation.queue.append(work)
     scheduler.wake(activation)
+  }
+
+  /// Queues a call with a `CallIdentity`; false if it was answered instead.
+  private func admit(_ work: Work, _ activation: Activation) -> Bool {
+    let call = work.call!
+    guard let reply = reply(insteadOfRunning: work.identity!, call.id, of: activation.actor) else {
+      activation.queue.append(work)
+      scheduler.wake(activation)
+      return true
+    }
+    activation.callCount -= 1
+    if calls.remove(call.id) { runtime.send(reply, about: shard, to: call.origin) }
+    runtime.slots.release(work)
+    return false
+  }
+
+  private func admitDuplicates(of identity: CallIdentity, _ activation: Activation) {
+    while !hasResigned, let next = identified.next(after: identity, of: activation.actor),
+      !admit(next, activation)
+    {}
+  }
+
+  private func reply(insteadOfRunning identity: CallIdentity, _ id: CallID, of actor: ActorAddress)
+    -> NodeMessage?
+  {
+    func refusal(_ code: ActorError.Code, _ reason: String) -> NodeMessage {
+      .answer(id, CallResult.failure(code, reason).encoded, isFinal: false)
+    }
+    if !gate.isUpgraded, !runtime.access.allRunCurrentRelease(shard: shard),
+      runtime.reactor.now - startedAt > Self.upgradeGrace
+    {
+      return refusal(
+        .unknownMethod,
+        "a node may still run Cyclades 0.3.0; idempotency keys and clients work once all nodes have "
+          + "started with this release")
+    }
+    guard gate.isUpgraded, let machine else { return .redirect(id, leader: nil, isVoid: true) }
+    if let result = machine.keptResult(identity, of: actor, at: runtime.logTime) {
+      return .answer(id, result, isFinal: true)
+    }
+    guard let madeAt = identity.client?.madeAt,
+      CallKeys.isTooOld(madeAt: madeAt, now: runtime.wallClockMilliseconds)
+    else { return nil }
+    return refusal(
+      .timeout, "the client's clock is far behind that of node \(runtime.node); correct the clocks")
   }
 
   /// Whether a call need not run, because it has run before or its caller has given up.
@@ -142,13 +203,21 @@ final class ShardLeader {
       let reply = result.map { NodeMessage.answer(id, $0, isFinal: true) }
       runtime.send(reply ?? .redirect(id, leader: nil, isVoid: false), about: shard, to: origin)
     }
-    var input = ByteReader(bytes)
+    let wrapper = CallIdentity.mayWrap(bytes) ? CallIdentity.unwrap(bytes) : nil
+    let stableID = wrapper?.identity.client?.id ?? id
+    var input = ByteReader(bytes, at: wrapper?.offset ?? 0)
     guard let method = try? input.text(), input.read(UInt32.self) == 1,
       let argument = try? input.fieldSpan()
     else { return }
+    if method == KeysRequest.method,
+      let request: KeysRequest = try? SmallBytes(copying: argument).decoded()
+    {
+      return request.serve(in: shard, runtime, answer)
+    }
     input = ByteReader(argument)
     guard method == Delivery.method, let delivery = try? Delivery(from: &input) else {
-      return SetAsideRequest.serve(SmallBytes(copying: argument), id, in: shard, runtime, answer)
+      return SetAsideRequest.serve(
+        SmallBytes(copying: argument), stableID, in: shard, runtime, answer)
     }
     if !delivery.messages.isEmpty { gate.append(.deliver(delivery), byteCount: argument.byteCount) }
     gate.hold { [self] isDone in
@@ -175,7 +244,9 @@ final class ShardLeader {
       runtime.counts.calls += 1
       activation.callCount -= 1
       // Only a committed result keeps another attempt from running, or from crashing another node.
-      if work.changesActor || call.isRetry || work.blame != nil || work.bottleneck != nil {
+      if work.changesActor || call.isRetry || work.blame != nil || work.bottleneck != nil
+        || work.keptKey != nil
+      {
         commit(work, activation)
       }
       if runtime.bug == .repliesBeforeCommit {
@@ -190,15 +261,17 @@ final class ShardLeader {
   }
 
   private func commit(_ work: Work, _ activation: Activation) {
-    if !work.changesActor, work.result.count > activation.rules.commitBytesMax {
+    let keyByteCount = work.key?.byteCount ?? 0
+    if !work.changesActor, work.result.count + keyByteCount > activation.rules.commitBytesMax {
       work.fail(
         .failure(.tooLarge, "its result has \(work.result.count) bytes, above `commandBytesMax`"))
     }
     let state = work.state.take()
-    gate.append(byteCount: activation.name.count + work.byteCount) {
+    gate.append(byteCount: activation.name.count + work.byteCount + keyByteCount) {
       Commit.append(
-        name: activation.name, call: work.call?.id, result: work.result,
-        consumed: work.message?.number ?? 0, state: state, effects: work.effects, to: &$0)
+        name: activation.name, call: work.clientCall ?? work.call?.id, result: work.result,
+        consumed: work.message?.number ?? 0, state: state, effects: work.effects, key: work.keptKey,
+        to: &$0)
     }
     work.call?.isCommitting = true
     runtime.counts.commits += 1
@@ -219,6 +292,7 @@ final class ShardLeader {
         runtime.slots.release(work)
         continue
       }
+      if let identity = work.identity { admitDuplicates(of: identity, activation) }
       if !isDone || batch.superseded.contains(call.id) {
         if work.changesActor, !activation.isRunning { activation.instance = nil }
         calls.remove(call.id)
@@ -251,6 +325,10 @@ final class ShardLeader {
   /// Counts a message's failure in the log. Without a limit only the first is counted, which tells
   /// senders that the mailbox is stuck.
   func recordFailure(of work: Work) {
+    // It only waits for room.
+    if case .failure(.memoryLimit, _, _) = CallResult(decoding: work.result), work.blame == nil {
+      return
+    }
     let countMax = failuresMax(of: work)
     guard gate.isUpgraded, let message = work.message, let activation = work.activation,
       countMax != nil || message.failures == nil

@@ -10,6 +10,7 @@ final class ShardTerm {
   private let runtime: ActorRuntime
   /// The calls that wait for the epoch.
   private var early: [(id: CallID, origin: NodeID, record: [UInt8])] = []
+  private var isExpiring = false
   private var isClaiming = false, isUpgrading = false, isOver = false
 
   init(_ number: UInt64, of shard: UInt32, _ runtime: ActorRuntime) {
@@ -41,6 +42,7 @@ final class ShardTerm {
   }
 
   func tick(activationsMax: Int) {
+    if runtime.memory != nil { expireKeys() }
     guard let leader else { return claimIfNeeded() }
     if !leader.gate.isUpgraded, canUpgrade, !exchange(&isUpgrading, with: true) {
       upgrade { [self] _ in isUpgrading = false }
@@ -55,6 +57,16 @@ final class ShardTerm {
     for call in exchange(&early, with: []) {
       runtime.send(.redirect(call.id, leader: nil, isVoid: true), about: shard, to: call.origin)
     }
+  }
+
+  /// Only a log entry frees expired idempotency keys, and a full shard may get no other. An upgrade
+  /// that has been made changes nothing else.
+  private func expireKeys() {
+    let slackMilliseconds: UInt64 = 1000
+    guard let machine, machine.state.isUpgraded, let expiry = machine.effects.nextKeyExpiry,
+      expiry + slackMilliseconds <= runtime.logTime, !exchange(&isExpiring, with: true)
+    else { return }
+    upgrade { [self] _ in isExpiring = false }
   }
 
   private func upgrade(_ done: @escaping (Bool) -> Void) {

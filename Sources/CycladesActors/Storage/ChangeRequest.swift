@@ -12,4 +12,7 @@ struct ChangeRequest: Sendable {
   var changeBytesMax = Int.max
   var stateBytesMax = Int.max
   var collectionBytesMax = Int.max
+  /// What the rest of the commit leaves of `storedBytesMax`, which may be negative. A state may
+  /// always shrink.
+  var growthMax = Int.max
 }

@@ -14,6 +14,7 @@ struct StateTracker {
   enum Refusal: Error {
     case tooLarge(String)
     case unreadable(any Error)
+    case memoryLimit
   }
 
   private(set) var committed = CommittedValue()
@@ -100,6 +101,7 @@ struct StateTracker {
   private mutating func replace(with bytes: RawSpan, _ request: ChangeRequest) throws -> StateChange
   {
     guard bytes.byteCount <= request.changeBytesMax else { throw DeltaWriter.TooLarge() }
+    try checkGrowth(to: bytes.byteCount, request)
     commit(bytes, [])
     return StateChange(bytes: committed.bytes)
   }
@@ -120,10 +122,18 @@ struct StateTracker {
       throw Refusal.tooLarge(
         "its durable collections would have \(total) bytes, above `collectionBytesMax`")
     }
+    try checkGrowth(to: bytes.byteCount + total, request)
     writer.notePaths()
     _ = consume writer
     commit(bytes, delta.collections)
     return delta.bytes.map { StateChange(bytes: $0, isDelta: true) }
+  }
+
+  @inline(__always) private func checkGrowth(to byteCount: Int, _ request: ChangeRequest) throws {
+    guard byteCount > request.growthMax else { return }
+    let isNew = !wasStored && origin != .stored
+    let growth = byteCount - (isNew ? 0 : committed.bytes.count + committed.collectionByteCount)
+    if growth >= 0, growth > request.growthMax { throw Refusal.memoryLimit }
   }
 
   private mutating func commit(_ bytes: RawSpan, _ collections: [CommittedCollection]) {

@@ -17,11 +17,13 @@ enum NodeMessage: Sendable {
   /// Sent only when no node runs release 0.3.0.
   case inquiry(CallID)
   case pending(CallID)
+  /// Whether the sender has reached `storedBytesMax`.
+  case memory(isFull: Bool)
 
   /// Release 0.3.0 ignores such a message, and the rest of its frame.
   var endsFrame: Bool {
     switch self {
-    case .feeds, .callFed: true
+    case .feeds, .callFed, .memory: true
     default: false
     }
   }
@@ -45,6 +47,9 @@ enum NodeMessage: Sendable {
     case .pending(let id):
       output.append(UInt8(7))
       id.append(to: &output)
+    case .memory(let isFull):
+      output.append(UInt8(8))
+      output.append(UInt8(isFull ? 1 : 0))
     case .probe(let path, let turn):
       output.append(UInt8(3))
       output.append(littleEndian: turn)
@@ -73,6 +78,7 @@ enum NodeMessage: Sendable {
     case 5: self = try .callFed(ActorAddress(from: &input), bottleneck: ActorAddress(from: &input))
     case 6: self = .inquiry(try CallID(from: &input))
     case 7: self = .pending(try CallID(from: &input))
+    case 8: self = .memory(isFull: try input.number(UInt8.self) != 0)
     default: throw ReplicationError(.incompatibleVersion, "the kind \(kind) is unknown")
     }
   }

@@ -3,15 +3,14 @@ import CycladesState
 import CycladesTransport
 
 extension Sharded {
-  func limitingMemory(_ configuration: ReplicatedConfiguration) async -> Sharded {
-    guard let meter = StateMeter(configuration, shards: shards.count, coder) else { return self }
+  func limitMemory(_ configuration: ReplicatedConfiguration) async {
+    guard let meter = StateMeter(configuration, shards: shards.count, coder) else { return }
     for thread in threads { thread.post { MemoryNotices(meter, $0).tick() } }
     await meter.start { [threads] shard in
       try await threads[Int(shard) % threads.count].call { node, done in
         done(.success(node.machine(of: shard)?.view as? StateView<State>))
       }
     }
-    return self
   }
 }
 

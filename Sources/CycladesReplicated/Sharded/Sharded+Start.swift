@@ -74,6 +74,7 @@ extension Sharded {
         resolver: NameResolver(reactor), logger: logger, onFailure: onFailure)
     }
     let sharded = Sharded(node: configuration.node, agreed, threads, replicas: replicas)
+    await sharded.limitMemory(configuration)
     if isNew {
       await configuration.awaitAddition { _ in try await sharded.addItself(configuration) }
     }

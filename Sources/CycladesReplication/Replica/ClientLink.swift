@@ -92,6 +92,9 @@ package final class ClientLink: CallSink {
     }
   }
 
+  /// Waits until the link is closed. It does not retain the link, which closes when it is released.
+  package var finished: @Sendable () async -> Void { { [thread] in await thread.finished() } }
+
   /// Fails the pending calls, and returns when the thread has ended.
   package func close() async {
     beginClose()

@@ -1,0 +1,95 @@
+import CycladesReplicated
+import CycladesReplication
+public import CycladesState
+public import CycladesTransport
+public import Logging
+
+extension ActorCluster {
+  /// Connects to a cluster as a client, which has no node ID, port or data folder and runs no actor.
+  ///
+  /// ```swift
+  /// let client = try await ActorCluster.connect(
+  ///   cluster: "carts", to: ["carts-1:17371", "carts-2:17371"], actors: [Cart.self])
+  /// try await client.actor(Cart.self, "alice").add("tea")
+  /// await client.stop()
+  /// ```
+  ///
+  /// It uses one node at a time, and moves its pending calls to another if that one fails. Each call
+  /// takes effect once all the same.
+  ///
+  /// - Parameters:
+  ///   - cluster: The cluster's name.
+  ///   - addresses: The `HOST:PORT` of some nodes, as in their `peers`.
+  ///   - actors: The types that the client calls.
+  ///   - options: Only `callTimeout` and `messageBytesMax` apply to a client.
+  ///   - tls: A certificate that the nodes accept. It needs the package trait `TLS`.
+  ///   - logger: Receives the client's log messages.
+  /// - Throws: `notDone` if no node accepts the client within 10 seconds, or if they run no actors.
+  public static func connect(
+    cluster: String, to addresses: [String], actors: [any DurableActor.Type],
+    options: ActorOptions = ActorOptions(), tls: TLS? = nil, logger: Logger? = nil
+  ) async throws(ReplicationError) -> ActorCluster {
+    try options.validate()
+    let types = try ActorTypes(actors)
+    var configuration = ReplicatedClientConfiguration(cluster: cluster, addresses: addresses)
+    configuration.requestTimeout = options.callTimeout
+    configuration.tls = tls
+    if let logger { configuration.logger = logger }
+    let client = try await ActorClient(configuration)
+    var options = options
+    options.shards = client.link.groupCount
+    let backend = Backend(stop: client.link.close, finished: client.link.finished)
+    return ActorCluster(node: 0, types, options, [], backend, client: client)
+  }
+
+  // MARK: The node's side
+
+  /// Answers a `ClientRequest`. It throws only to send the client to another node.
+  func answer(client bytes: [UInt8]) async throws(ReplicationError) -> [UInt8] {
+    let result: CallResult
+    do {
+      result = try await answer(ClientRequest(decoding: bytes))
+    } catch let error as ActorError {
+      result = .failure(error.code, error.outcome, error.message)
+    } catch {
+      result = .failure(.coding, "node \(node) cannot read the client's request: \(error)")
+    }
+    if case .failure(.interrupted, _, let message) = result, message == OutgoingCalls.stopped.reason
+    {
+      throw ReplicationError(.unknown, message)
+    }
+    return result.encoded.withBytes { [UInt8](copying: $0) }
+  }
+
+  private func answer(_ request: ClientRequest) async throws -> CallResult {
+    var answer = ClientRequest.NodesAnswer()
+    do {
+      switch request {
+      case .hello: return .value(.empty)
+      case .call(let call, let identity, let shard):
+        return try await forward(call, identity, to: Int(shard))
+      case .nodes: answer.nodes = try await nodes().map(\.rawValue)
+      case .remove(let node): try await remove(node)
+      }
+    } catch let error as ReplicationError {
+      answer.failure = error.message
+      answer.isUnknown = error.code == .unknown
+    }
+    return .value(try SmallBytes(encoding: answer))
+  }
+
+  private func forward(_ request: Request, _ identity: CallIdentity, to shard: Int) async throws
+    -> CallResult
+  {
+    let actor = request.actor
+    if actor.isShard {
+      guard shard < options.shards, request.invocation.method != Delivery.method else {
+        return .failure(.misuse, "a client cannot make this request of shard \(shard)")
+      }
+      return try await result(of: identity.wrapping(request), at: shard)
+    }
+    try checkSizes(actor, request.invocation)
+    return try await result(
+      of: identity.wrapping(request), at: actor.key.shard(among: options.shards))
+  }
+}
