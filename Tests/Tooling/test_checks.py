@@ -142,3 +142,68 @@ class CheckTests(ScratchRepository):
         output = self.output(".ci/check_layers.py", succeeds=False)
         for expected in ["is no longer needed", "Left uses right", "add the folder New"]:
             self.assertIn(expected, output)
+
+    def test_layers_see_members_of_extensions(self):
+        rules = '[Base]\norder = ". < Low < High"\n'
+        self.write(".ci/layers.toml", rules)
+        self.write(
+            "Sources/Base/High/High.swift",
+            "extension Thing {\n  func wake() {}\n  func open(at: Int) {}\n  var size: Int { 0 }\n"
+            "  #if Extra\n    static let limit = 1\n  #endif\n}\n",
+        )
+
+        def check(statement, succeeds):
+            low = f"extension Thing {{\n  func low(thing: Thing, helper: Helper) {{\n    {statement}\n  }}\n}}\n"
+            self.write("Sources/Base/Low/Low.swift", low)
+            return self.output(".ci/check_layers.py", succeeds=succeeds)
+
+        for allowed in ["open()", "_ = helper.size", "let size = 1; print(size)", "print(limit: 1) // wake()"]:
+            check(allowed, succeeds=True)
+        for statement, name in [
+            ("wake()", "wake"),
+            ("[thing][0].wake()", "wake"),
+            ("open(at: 1)", "open"),
+            ("_ = size", "size"),
+            ("_ = self.size", "size"),
+            ("_ = thing.size", "size"),
+            ("_ = Thing.limit", "limit"),
+        ]:
+            self.assertIn(f"Low.swift:3: error: Low uses Thing.{name}, but High", check(statement, succeeds=False))
+        for exemption, covers in [("Thing.wake", True), ("Thing.* of High", True), ("Thing.* of Other", False)]:
+            self.write(".ci/layers.toml", rules + f'exemptions = ["Low uses {exemption}"]\n')
+            check("wake()", succeeds=covers)
+            self.assertIn("is no longer needed", check("", succeeds=False))
+
+    def test_layers_see_through_the_wiring_folder(self):
+        self.write(".ci/layers.toml", '[Base]\norder = ". < Low < High < Hub"\nwiring = "Hub"\n')
+        self.write("Sources/Base/High/High.swift", "class High {\n  func run() {}\n}\n")
+        self.write(
+            "Sources/Base/Hub/Hub.swift",
+            "class Hub {\n  let thing: Thing\n  let high: High?\n  let spare = High()\n  func ended() { spare.run() }\n}\n",
+        )
+        self.write("Sources/Base/Low/Low.swift", "func low(hub: Hub) {\n  hub.ended()\n  hub.thing.open()\n}\n")
+        self.output(".ci/check_layers.py", succeeds=True)
+        self.replace("Sources/Base/Low/Low.swift", "hub.ended()", "hub.high?.run()\n  hub.spare.run()")
+        output = self.output(".ci/check_layers.py", succeeds=False)
+        self.assertIn("Low.swift:2: error: Low uses Hub.high, but High", output)
+        self.assertIn("Low.swift:3: error: Low uses Hub.spare, but High", output)
+
+    def test_layers_keep_modules_independent(self):
+        self.write(".ci/layers.toml", '[Top]\nindependent_of = ["Store"]\n')
+        self.assertIn("there is no module Store", self.output(".ci/check_layers.py", succeeds=False))
+        self.write("Sources/Store/Store.swift", "struct Key {}\n")
+        self.write("Sources/Base/Uses.swift", "// import Store\n")
+        self.output(".ci/check_layers.py", succeeds=True)
+        self.write("Sources/Base/Uses.swift", "#if Extra\n  internal import struct Store.Key\n#endif\n")
+        self.assertIn("Top -> Base -> Store", self.output(".ci/check_layers.py", succeeds=False))
+
+    def test_layers_of_this_package_keep_the_server_out_of_apps(self):
+        forbidden = ["CycladesStore", "CycladesServer", "CycladesMapReduce"]
+        libraries = ["CycladesActors", "CycladesReplicated", "CycladesOperations"]
+        for name in forbidden + libraries:
+            self.write(f"Sources/{name}/Code.swift", "import Base\n" if name in libraries else "")
+        self.write("Sources/Base/Uses.swift", "".join(f"import {name}\n" for name in forbidden))
+        output = self.output(".ci/check_layers.py", succeeds=False)
+        for library in libraries:
+            for name in forbidden:
+                self.assertIn(f"{library} must not depend on {name}", output)
