@@ -60,7 +60,8 @@ API_BASELINE ?= 06f5d56c
 # These do not check durability, and on a disk they would mostly wait for fsync.
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
-CHECKS := actors allocations applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
+CHECKS := actors allocations applications backup bugs chart clients compile-benchmarks compile-parquet \
+  crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sharding sizes soak tables test-bench test-runner \
   test-tooling upgrade-test vectors
@@ -104,6 +105,11 @@ build: setup ## Build the optimised `cyclades` command; the binary runs without 
 parquet: ## Build the module with which jobs read and write Parquet; fetches Apache Arrow if it is missing.
 	@.ci/setup arrow "$(TOOLS)/arrow"
 	CSources/Parquet/build.sh "$$($(SWIFT) build -c release --show-bin-path)/parquet" "$(TOOLS)/arrow/bin/python3"
+
+.PHONY: compile-parquet
+compile-parquet: ## Check that the Parquet module compiles and links, without optimising it.
+	@.ci/setup arrow "$(TOOLS)/arrow"
+	CSources/Parquet/build.sh .build/parquet-check "$(TOOLS)/arrow/bin/python3" -O0 -Wl,-z,defs
 
 .PHONY: install
 install: build ## Install the command, man page, completions and systemd unit under PREFIX.
@@ -282,7 +288,7 @@ upgrade-test: tools build built-examples ## Upgrade servers and actor nodes of e
 NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test dependent allocations bugs redis-tests \
   simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors chart engines \
   crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench operating jobs \
-  sharding rdb-files macros test-runner interfaces
+  sharding rdb-files macros test-runner compile-benchmarks interfaces
 
 # One step, because both compile into .build/api.
 .PHONY: interfaces
@@ -507,6 +513,11 @@ built-benchmarks: setup
 	  $(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
 	    --product $$product $(BUILD_FLAGS); \
 	done
+
+# In the folder of `allocations` and `test-bench`, which build the same libraries.
+.PHONY: compile-benchmarks
+compile-benchmarks: setup ## Check that every target of the package Benchmarks builds.
+	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks $(BUILD_FLAGS)
 
 # Only the rung of @FastCodable needs swift-syntax, which takes minutes to build.
 LADDER_BUILD = .build/ladder

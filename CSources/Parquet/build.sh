@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# build.sh FOLDER PYTHON: builds the Parquet module into FOLDER. It links the Apache Arrow that pkg-config finds,
-# or else copies the libraries of PYTHON's pyarrow beside the module.
+# build.sh FOLDER PYTHON [FLAG...]: builds the Parquet module into FOLDER. It links the Apache Arrow that pkg-config
+# finds, or else copies the libraries of PYTHON's pyarrow beside the module. The FLAGs go to the compilers.
 set -euo pipefail
 here=$(realpath "$(dirname "$0")")
 folder=$(realpath --canonicalize-missing "$1")
@@ -21,7 +21,7 @@ else
   find "$wheel"-*.dist-info \( -name LICENSE.txt -o -name NOTICE.txt \) -exec cp {} "$folder" \;
 fi
 
-flags=(-O3 -DNDEBUG -fPIC -fvisibility=hidden -Wall -Wextra ${CYCLADES_STRICT:+-Werror} -I "$here/../Rows/include")
+flags=(-O3 -DNDEBUG -fPIC -fvisibility=hidden -Wall -Wextra ${CYCLADES_STRICT:+-Werror} -I "$here/../Rows/include" "${@:3}")
 cd "$work"
 "${CC:-cc}" "${flags[@]}" -c "$here"/../Rows/{date,json,utf8}.c
 "${CXX:-c++}" -std=c++20 "${flags[@]}" -idirafter "$headers" -shared "$here/module.cc" ./*.o "${arrow[@]}" \
