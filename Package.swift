@@ -388,7 +388,7 @@ if let names = Context.environment["CYCLADES_TEST_TARGETS"]?.split(separator: " 
 if Context.environment["CYCLADES_EXAMPLES"] != nil {
   let names = [
     "ActorWorker", "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService",
-    "ReplicatedCounter",
+    "Orders", "ReplicatedCounter",
     "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Transfers", "Visits",
     "WordCount",
   ]
@@ -404,6 +404,10 @@ if Context.environment["CYCLADES_EXAMPLES"] != nil {
   }
   package.targets += [
     .target(name: "BankState", dependencies: ["CycladesState"], path: "Examples/Bank/State"),
+    .target(
+      name: "Manual",
+      dependencies: ["BankState", "CycladesActors", "CycladesClient", "CycladesReplicated"],
+      path: "Examples/Manual"),
     .executableTarget(
       name: "BankInMemory", dependencies: ["BankState", "CycladesState"],
       path: "Examples/Bank/InMemory"),

@@ -41,7 +41,16 @@ let package = Package(
     example(
       "TicketShop", "CycladesServer", "CycladesClient", "CycladesTransport", "Logging",
       "ServiceLifecycle"),
+    // Snippets that the pages quote. They are compiled, but not run.
+    .target(
+      name: "Manual",
+      dependencies: [
+        "BankState", .product(name: "CycladesActors", package: "cyclades"),
+        .product(name: "CycladesClient", package: "cyclades"),
+        .product(name: "CycladesReplicated", package: "cyclades"),
+      ], path: "Manual"),
     example("Visits", "CycladesReplicated"),
+    example("Orders", "CycladesReplicated"),
     example("ActorWorker", "CycladesActors"),
     example("Carts", "CycladesActors"),
     example("Transfers", "CycladesActors"),

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Checks the Markdown pages at the root and in docs: each Swift example appears verbatim in the file that it names,
-each link within the project leads to an existing file and heading, and each source path in backticks exists.
+"""Checks the Markdown pages at the root and in docs: each Swift example appears in the file that it names, at any
+indentation, each link within the project leads to an existing file and heading, and each source path in
+backticks exists.
 
 An example is named by a comment on the line before it: <!-- Examples/Ring/main.swift -->
 """
@@ -8,6 +9,7 @@ An example is named by a comment on the line before it: <!-- Examples/Ring/main.
 import pathlib
 import re
 import sys
+import textwrap
 
 root = pathlib.Path(__file__).resolve().parents[2]
 example = re.compile(r"^<!-- (\S+) -->\n```swift\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -20,6 +22,13 @@ examples = links = 0
 def prose(page):
     """The page without its code blocks."""
     return re.sub(r"^ *```.*?^ *```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+def quotes(code, source):
+    """Whether the source has the example's imports, and the rest of it in one piece."""
+    imports = re.match(r"(?:import \w+\n)*", code)[0]
+    rest = code.removeprefix(imports)
+    return imports in source and any(textwrap.indent(rest, "  " * depth).strip() in source for depth in range(5))
 
 
 def anchors(page):
@@ -36,7 +45,7 @@ for page in [*sorted(root.glob("*.md")), *sorted((root / "docs").glob("*.md"))]:
         path = root / source
         if not path.is_file():
             failures.append(f"{name} shows {source}, which does not exist")
-        elif code.strip() not in path.read_text():
+        elif not quotes(code, path.read_text()):
             failures.append(f"{name} and {source} differ: copy the example into the page")
     for target, anchor in link.findall(prose(page)):
         links += 1

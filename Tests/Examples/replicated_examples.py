@@ -60,6 +60,10 @@ def sharded_stock(program):
     expect(bool(re.search(r"node 4 holds [1-9]\d* of 16 shards", text)), True)
 
 
+def orders(program):
+    expect(output(program), "order 1 expired\nplaced order 2, then 2\nreceipt for order 2\n")
+
+
 def visits(program):
     with instances(program) as (processes, folder):
 
@@ -165,6 +169,7 @@ def cart_server(program):
 CHECKS = {
     "BankInMemory": bank_in_memory,
     "Visits": visits,
+    "Orders": orders,
     "Carts": carts,
     "Transfers": transfers,
     "ScheduledJob": scheduled_job,
