@@ -1,6 +1,7 @@
 // The processes of the scripts in Tests/Actors.
 //
 //   ActorWorker node ID FOLDER PORTS       moves money until its input has `rest`, `audit` or `leave`
+//   ActorWorker node - - -                 the same, configured by the environment
 //   ActorWorker faulty ID FOLDER PORTS     crashes as its input says; see Faulty.swift
 //   ActorWorker source ID FOLDER PORTS     emits as many events as each line of its input says
 //   ActorWorker subscriber AFTER - PORTS   prints the events after a position
@@ -114,12 +115,16 @@ if words[1] == "subscriber" {
   }
 }
 
-let id = UInt32(words[2])!
-let peers = Set([1, 2, 3, id]).map { (NodeID($0), addresses[Int($0) - 1]) }
-var configuration = ReplicatedConfiguration(
-  cluster: words[1], node: NodeID(id), peers: .init(uniqueKeysWithValues: peers),
-  directory: words[3])
-configuration.isJoining = id > 3
+var configuration: ReplicatedConfiguration
+if let id = UInt32(words[2]) {
+  let peers = Set([1, 2, 3, id]).map { (NodeID($0), addresses[Int($0) - 1]) }
+  configuration = ReplicatedConfiguration(
+    cluster: words[1], node: NodeID(id), peers: .init(uniqueKeysWithValues: peers),
+    directory: words[3])
+  configuration.isJoining = id > 3
+} else {
+  configuration = try ReplicatedConfiguration(environment: ProcessInfo.processInfo.environment)
+}
 
 if words[1] == "source" {
   let source = try await Replicated.start(Source(), configuration)
@@ -146,6 +151,13 @@ let cluster = try await ActorCluster.start(configuration, actors: [Account.self]
 report("started")
 let clients = (0..<4).map { _ in Task { await moveMoney(cluster) } }
 while let line = await nextLine() {
+  if line == "settle" {
+    // An update without values waits for all moves.
+    let nodes = try? await cluster.nodes()
+    let moves: Void? = try? await cluster.update(cluster.node)
+    report("nodes \(moves == nil ? 0 : nodes?.count ?? 0)")
+    continue
+  }
   for client in clients { client.cancel() }
   if line == "audit" { try await audit(cluster) }
   if line == "leave" {

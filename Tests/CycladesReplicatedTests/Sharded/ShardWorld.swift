@@ -52,6 +52,9 @@ final class ShardWorld {
   let evictionGrace: Duration?
   private var limits = HostLimits()
   private var reactors: [NodeID: Reactor] = [:]
+  /// The launched nodes that still look for their cluster, and what they have found.
+  private var searches: [NodeID: (reactor: Reactor, peers: [NodeID])] = [:]
+  private var verdicts: [NodeID: ClusterSearch.Verdict] = [:]
   /// By shard, the longest journal that was read, and the least length that the next must have.
   private var observed: [[Int]]
   private var lengths: [Int]
@@ -89,6 +92,7 @@ final class ShardWorld {
 
   deinit {
     for node in running { crash(node) }
+    for (node, search) in searches { end(search.reactor, of: node) }
     try? FileManager.default.removeItem(atPath: folder)
   }
 
@@ -98,8 +102,9 @@ final class ShardWorld {
 
   static func address(_ node: NodeID) -> SocketAddress { World.address(of: node.host, port: 7200) }
 
-  /// Starts a node that knows the founders and one node that runs now.
-  func start(_ node: NodeID, with other: ShardSettings? = nil, isJoining: Bool = false) throws {
+  private func prepare(_ node: NodeID, peers ids: Set<NodeID>) throws -> (
+    HostConfiguration, Reactor, NameResolver, Logger
+  ) {
     var logger = Logger(label: "node \(node)")
     logger.logLevel = .critical
     var options = ReactorConfiguration()
@@ -108,23 +113,71 @@ final class ShardWorld {
     options.residence = Residence(world, host: node.host)
     let reactor = try Reactor(options, logger: logger)
     try reactor.begin()
-    let ids = Set(settings.founders + running.prefix(1) + [node])
     let peers = Dictionary(uniqueKeysWithValues: ids.map { ($0, Self.address($0)) })
     var host = HostConfiguration(
       cluster: "test", node: node, peers: peers, peerListen: peers[node]!,
       directory: "\(folder)/\(node)", groups: [])
     host.limits = limits
     host.plantedBug = plantedBug
-    host.isJoining = isJoining
     if outdated.contains(node) { host.supportedVersion = 1 }
     let resolver = NameResolver(reactor) { name, done in
       done(.success(try! SocketAddress(parsing: name)))
     }
+    return (host, reactor, resolver, logger)
+  }
+
+  /// Starts a node that joins automatically, as `findingCluster` does.
+  func launch(_ node: NodeID, peers: [NodeID]) throws {
+    failures[node] = nil
+    if HostConfiguration.incarnation(ofBlank: "\(folder)/\(node)") == nil {
+      let founders = HostConfiguration.stored(in: "\(folder)/\(node)")!.founders!
+      return try start(node, with: settings(founders), launchedWith: peers)
+    }
+    var (host, reactor, resolver, logger) = try prepare(node, peers: Set(peers))
+    host.founders = peers
+    searches[node] = (reactor, peers)
+    try ClusterSearch(host, names: [:], resolver: resolver, reactor: reactor, logger: logger) {
+      [weak self] in self?.verdicts[node] = $0
+    }.start()
+  }
+
+  private func settings(_ founders: [NodeID]) -> ShardSettings {
+    ShardSettings(
+      shards: settings.shards, replicationFactor: settings.replicationFactor, founders: founders)
+  }
+
+  private func finishSearches() throws {
+    for (node, verdict) in exchange(&verdicts, with: [:]).sorted(by: { $0.key < $1.key }) {
+      let search = searches.removeValue(forKey: node)!
+      end(search.reactor, of: node)
+      try start(
+        node, with: settings(verdict.founders), isJoining: verdict.isJoining,
+        launchedWith: search.peers)
+    }
+  }
+
+  private func end(_ search: Reactor, of node: NodeID) {
+    world.crash(node.host, isSilent: false)
+    for _ in 0..<100 where search.isDue { try? search.turn() }
+    search.end()
+    world.revive(node.host)
+  }
+
+  /// Starts a node that, by default, knows the founders and one node that runs now.
+  func start(
+    _ node: NodeID, with other: ShardSettings? = nil, isJoining: Bool = false,
+    launchedWith peers: [NodeID]? = nil
+  ) throws {
+    let ids = Set(peers ?? settings.founders + running.prefix(1) + [node])
+    var (host, reactor, resolver, logger) = try prepare(node, peers: ids)
+    host.isJoining = isJoining
+    host.refitsBlankFolder = peers != nil
     do {
       let settings = other ?? settings
       let started = try ShardNode(
         Journal(), settings, settings.applied(to: host, appVersion: 1),
-        addresses: peers.mapValues(\.description),
+        addresses: host.peers.mapValues(\.description),
+        registration: Registration(addsItself: peers != nil),
         evictionGrace: evictionGrace, reactor: reactor, resolver: resolver, logger: logger
       ) { [weak self] in self?.failures[node] = $0 }
       try started.start()
@@ -165,7 +218,9 @@ final class ShardWorld {
 
   func run(for duration: Duration) throws {
     let end = world.now + duration
-    let reactors = running.filter { !paused.contains($0) }.map { self.reactors[$0]! }
+    let reactors =
+      running.filter { !paused.contains($0) }.map { self.reactors[$0]! }
+      + searches.sorted { $0.key < $1.key }.map(\.value.reactor)
     while world.now < end {
       if world.now >= loadDue {
         loadDue = world.now + .milliseconds(50)
@@ -174,6 +229,7 @@ final class ShardWorld {
       while let reactor = reactors.first(where: \.isDue) { try reactor.turn() }
       _ = world.advance(until: min(end, loadDue, reactors.compactMap(\.nextTimer).min() ?? end))
     }
+    try finishSearches()
     noteMembers()
     if let violation { throw Violation(description: violation) }
   }
