@@ -228,7 +228,11 @@ let package = Package(
         deque, lifecycle,
       ]),
     library(
-      "CycladesOperations", ["CycladesTransport", "CycladesPaxos", "CycladesReplication", logging]),
+      "CycladesOperations",
+      [
+        "CycladesRing", "CycladesState", "CycladesTransport", "CycladesPaxos",
+        "CycladesReplication", logging,
+      ]),
     library(
       "CycladesReplicated",
       [

@@ -44,7 +44,7 @@ extension Replicated {
     try await replica(to: "take a snapshot").takeSnapshot()
   }
 
-  private func replica(to action: String) throws(ReplicationError) -> Replica {
+  func replica(to action: String) throws(ReplicationError) -> Replica {
     guard let backend = backend as? ReplicaBackend else {
       throw ReplicationError(
         .notDone, "an in-memory replica cannot \(action): use Replicated.start (not done)")

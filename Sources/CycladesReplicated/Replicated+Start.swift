@@ -37,14 +37,18 @@ extension Replicated {
       version: State.appVersion, groupCount: 1,
       acceptsChangedResults: configuration.acceptsChangedResults)
     let link = ReplicaLink<State> { configuration.logger.warning("\($0)") }
+    let backups = Confined(BackupSource(shardCount: 1))
     let replica = try await Replica.start(resolved, logger: configuration.logger) {
-      QueryHandler(bytesMax: configuration.commandBytesMax) { _ in nil }.serving(
-        TypedMachine(
-          initial, appVersion: 1, runner: runner, skipping: configuration.skippedCommands,
-          link: link, cursor: TrapReport.cursor()
-        ) { configuration.logger.warning("\($0)") })
+      QueryHandler(bytesMax: configuration.commandBytesMax, backups: backups.value) { _ in nil }
+        .serving(
+          TypedMachine(
+            initial, appVersion: 1, runner: runner, skipping: configuration.skippedCommands,
+            link: link, cursor: TrapReport.cursor()
+          ) { configuration.logger.warning("\($0)") })
     }
     let services = NodeServices()
+    _ = await replica.inspectHost { backups.value.host = $0 }
+    BackupCoordinator([replica.calls], shardCount: 1).register(in: services)
     let relay = Task.detached {
       for await now in replica.leadership {
         link.leadershipChanged(leader: now.leader, token: now.token.map(FencingToken.init))

@@ -123,6 +123,9 @@ public struct ReplicatedConfiguration: Sendable {
     }
     try require((1...255).contains(cluster.utf8.count), "`cluster` must have 1 to 255 bytes")
     try require(!directory.isEmpty, "`directory` is empty: name the data folder")
+    try require(
+      !SeededFolder.isUnfinished(directory),
+      "a restore into \(directory) was interrupted: start with `restoringFrom` again, or empty it")
     try require(peers[node] != nil, "`peers` has no entry for `node` \(node): add its address")
     try require(peers[0] == nil, "`peers` has node 0, which is reserved: use IDs from 1")
     for (peer, address) in peers.sorted(by: { $0.key < $1.key }) {

@@ -149,6 +149,8 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     if discardsMessages || name == Invocation.deletion.method {
       run.instance = nil
       run.effects = TurnEffects(deletes: true, discardsMessages: discardsMessages)
+    } else if name == ActorImage.method, run.kind != nil {
+      ActorImage.perform(run)
     } else if run.kind == nil {
       run.result = .failure(
         .unknownActor,

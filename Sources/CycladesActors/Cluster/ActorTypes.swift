@@ -19,6 +19,8 @@ package struct ActorTypes: Sendable {
     }
   }
 
+  package var names: Set<String> { Set(byName.keys) }
+
   var kinds: [String: ActorKind] {
     Dictionary(
       uniqueKeysWithValues: all.enumerated().map {
@@ -30,7 +32,7 @@ package struct ActorTypes: Sendable {
   subscript(type: Any.Type) -> ActorType? { byIdentity[ObjectIdentifier(type)] }
 
   /// An actor system without shards, for dry runs.
-  private var offline: ActorCluster { ActorCluster(node: 1, self, ActorOptions(), [], .init()) }
+  var offline: ActorCluster { ActorCluster(node: 1, self, ActorOptions(), [], .init()) }
 
   /// Throws for a method that the Swift runtime cannot call.
   package func checkMethods() async throws(ReplicationError) {

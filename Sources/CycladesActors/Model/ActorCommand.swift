@@ -66,6 +66,8 @@ package struct ActorCommand: Sendable {
     case acknowledge(target: UInt32, through: UInt64)
     /// The records of a leader: `Commit`s, deliveries, failures and acknowledgements.
     case batch(epoch: UInt64, records: [UInt8])
+    /// Removes a `StateUpload` that was abandoned.
+    case dropUpload(ActorAddress)
   }
 
   let kind: Kind
@@ -107,6 +109,9 @@ package struct ActorCommand: Sendable {
       output.append(UInt8(8))
       output.append(littleEndian: epoch)
       output.append(contentsOf: records)
+    case .dropUpload(let upload):
+      output.append(UInt8(9))
+      upload.append(to: &output)
     }
   }
 
@@ -132,6 +137,7 @@ package struct ActorCommand: Sendable {
     case 8:
       kind = .batch(
         epoch: try input.number(), records: input.read(byteCount: input.remainingCount)!)
+    case 9: kind = .dropUpload(try ActorAddress(from: &input))
     case let other: throw ReplicationError(.incompatibleVersion, "the kind \(other) is unknown")
     }
   }

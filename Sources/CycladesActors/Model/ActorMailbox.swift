@@ -28,6 +28,9 @@ struct ActorMailbox: Codable {
   /// The next of the messages that run in order.
   var head: Message? { messages.first }
 
+  /// In the order of their arrival.
+  var all: [Message] { (messages + (timers ?? [])).sorted { $0.number < $1.number } }
+
   var timerMessages: [Message] {
     firedTimers.isEmpty ? [] : (timers ?? messages).filter { $0.timer != nil }
   }

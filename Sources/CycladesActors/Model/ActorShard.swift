@@ -18,10 +18,12 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   private var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
   private var timers = TreeDictionary<ExactString, TreeSet<ExactString>>()
   /// By shard, the position of its last message that has arrived here.
-  private var delivered: [Int: UInt64] = [:]
+  private(set) var delivered: [Int: UInt64] = [:]
   private var messageCount: UInt64 = 0
   /// `nil` in format 1, which release 0.3.0 reads.
   private(set) var held: Format2?
+  /// The states that are arriving from a backup; `nil` for none.
+  private var uploads: ActorStates?
 
   /// The name of the events that tell the leader of a message that can run, and that was not in its
   /// own batch. They hold the path.
@@ -92,6 +94,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       _ = forget(ExactString(name), of: envelope.actor.path)
       enqueue(envelope, timer: ExactString(name))
     case .upgrade(let shardCount): if !isUpgraded { upgrade(shardCount: Int(shardCount)) }
+    case .dropUpload(let upload): uploads.dropUpload(upload)
     case .fail(let failure): record(failure)
     case .resolve(let number, let retries):
       let message = held?.setAside.remove(number)
@@ -102,7 +105,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     return .empty
   }
 
-  private mutating func upgrade(shardCount: Int) {
+  mutating func upgrade(shardCount: Int) {
     let effects = Effects.current!
     var outbox = Outbox(
       shardCount: shardCount, after: effects.acknowledged(by: Outbox.handlerName) ?? 0)
@@ -141,6 +144,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       if isUpgraded, !wasThere { throw Stale() }
     }
     if let effects = commit.effects {
+      if effects.restores { return try restore(commit, effects, context) }
       // A state replaces the stored one, and a delta needs it.
       if effects.deletes, !commit.hasState { states.remove(commit.name) }
       apply(effects, of: ActorAddress(name: commit.name), context)
@@ -176,13 +180,37 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     }
   }
 
+  // MARK: Restoring
+
+  mutating func restore(_ state: StoredState, of actor: ActorAddress) {
+    let name = Reply.bytes(actor.append)
+    states.set(state, of: name.rawSpan)
+  }
+
+  @inline(never) private mutating func restore(
+    _ commit: borrowing Commit, _ effects: TurnEffects, _ context: ApplyContext
+  ) throws {
+    var state: StoredState?
+    if commit.hasState {
+      state = try uploads.addUpload(part: commit.state, isLast: effects.deletes, context)
+    }
+    if let call = commit.call { held?.results.keep(commit.result, of: call, at: context.time) }
+    guard effects.deletes else { return }
+    states.remove(commit.name)
+    if let state { states.set(state, of: commit.name) }
+    // At time 0, a timer's delay is its deadline.
+    var context = context
+    context.time = 0
+    apply(effects, of: ActorAddress(name: commit.name), context)
+  }
+
   // MARK: Timers
 
   private static func name(of timer: ExactString, _ path: ExactString) -> String {
     "\(path.text.utf8.count):\(path.text)\(timer.text)"
   }
 
-  private mutating func set(
+  mutating func set(
     _ timer: TurnEffects.Timer, of actor: ActorAddress, _ context: ApplyContext
   ) {
     let (name, path) = (ExactString(timer.name), actor.path)
@@ -235,12 +263,15 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     return change(&mailbox)
   }
 
-  private mutating func enqueue(
-    _ envelope: Envelope, timer: ExactString? = nil, announces: Bool = true
+  mutating func enqueue(
+    _ envelope: Envelope, timer: ExactString? = nil, announces: Bool = true,
+    failures: UInt64? = nil, crashes: UInt64? = nil
   ) {
     messageCount += 1
     let path = envelope.actor.path
-    let message = Message(number: messageCount, invocation: envelope.invocation, timer: timer)
+    let message = Message(
+      number: messageCount, invocation: envelope.invocation, timer: timer, failures: failures,
+      crashes: crashes)
     withMailbox(path) { [isUpgraded] mailbox in
       if announces, mailbox.head == nil || isUpgraded && timer != nil {
         // A deposed leader may have registered it after the upgrade, and it would retain all events.
@@ -266,12 +297,14 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       return withMailbox(path) { $0.update(message) }
     }
     _ = withMailbox(path) { $0.remove(message.number) }
-    messageCount += 1
     let envelope = Envelope(actor: failure.actor, invocation: message.invocation)
+    setAside(envelope, timer: message.timer, reason: failure.reason)
+  }
+
+  mutating func setAside(_ envelope: Envelope, timer: ExactString?, reason: String) {
+    messageCount += 1
     held?.setAside.add(
-      .init(
-        number: messageCount, envelope: envelope, timer: message.timer, reason: failure.reason
-      ))
+      .init(number: messageCount, envelope: envelope, timer: timer, reason: reason))
   }
 }
 
@@ -283,7 +316,7 @@ extension TypedMachine<ActorShard> {
 // Written out, because the macro would make every user build swift-syntax.
 extension ActorShard {
   package func fastEncode(to encoder: inout FastEncoder) throws {
-    try encoder.beginRecord(fieldCount: isUpgraded ? 7 : 6)
+    try encoder.beginRecord(fieldCount: (isUpgraded ? 7 : 6) + (uploads == nil ? 0 : 1))
     if let held {
       encoder.beginField("held")
       try encoder.encode(held)
@@ -294,6 +327,10 @@ extension ActorShard {
     try encoder.encode(states)
     encoder.beginField("timers")
     try encoder.encode(timers)
+    if let uploads {
+      encoder.beginField("uploads")
+      try encoder.encode(uploads)
+    }
     encoder.beginField("delivered")
     try encoder.encode(delivered)
     encoder.beginField("mailboxes")

@@ -10,6 +10,9 @@ struct TurnEffects: Sendable {
 
   /// Whether the state and the timers are removed first, and also the waiting messages.
   var deletes = false, discardsMessages = false
+  /// Whether the state is a part of a `StateUpload`, and the timers have deadlines in place of delays.
+  /// The last part `deletes`.
+  var restores = false
   var messages: [Envelope] = []
   var timers: [Timer] = []
 
@@ -25,9 +28,10 @@ struct TurnEffects: Sendable {
 
   fileprivate var flags: CommitFlags {
     (deletes ? CommitFlags.deletes : []).union(discardsMessages ? .discardsMessages : [])
+      .union(restores ? .restores : [])
   }
 
-  fileprivate func appendLists(to output: inout Reply) {
+  func appendLists(to output: inout Reply) {
     output.append(list: messages) { $0.append(to: &$1) }
     output.append(list: timers) { timer, output in
       output.append(field: timer.name)
@@ -38,9 +42,19 @@ struct TurnEffects: Sendable {
 }
 
 extension TurnEffects {
+  /// - Parameter lists: From `appendLists`, with the last part.
+  init(restoring lists: SmallBytes?) throws {
+    self.init(restores: true)
+    try lists?.withBytes {
+      var input = ByteReader($0)
+      self = try TurnEffects([.restores, .deletes], listsFrom: &input)
+    }
+  }
+
   fileprivate init(_ flags: CommitFlags, listsFrom input: inout ByteReader) throws {
     self.init(
-      deletes: flags.contains(.deletes), discardsMessages: flags.contains(.discardsMessages))
+      deletes: flags.contains(.deletes), discardsMessages: flags.contains(.discardsMessages),
+      restores: flags.contains(.restores))
     for _ in try input.listIndices() { messages.append(try Envelope(from: &input)) }
     for _ in try input.listIndices() {
       let (name, delay) = (try input.text(), try input.number(UInt64.self))
@@ -61,6 +75,7 @@ private struct CommitFlags: OptionSet {
   static var call: Self { Self(rawValue: 16) }
   static var effects: Self { Self(rawValue: 32) }
   static var key: Self { Self(rawValue: 64) }
+  static var restores: Self { Self(rawValue: 128) }
 }
 
 /// All that one run of a method changes, as a view of a command's bytes.

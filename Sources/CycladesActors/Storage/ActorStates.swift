@@ -30,10 +30,7 @@ struct ActorStates: Sendable {
   /// Stores the bytes of a `StateChange`.
   mutating func apply(_ bytes: RawSpan, isDelta: Bool, to name: RawSpan) {
     let (type, key) = Self.split(name)
-    let index = index(of: name.extracting(type)) ?? types.count
-    if index == types.count {
-      types.append((SmallBytes(copying: name.extracting(type)), StateTable()))
-    }
+    let index = index(adding: name.extracting(type))
     types[index].table.update(name.extracting(key)) { page, row in
       guard isDelta else { return page.setState(at: row, to: bytes) }
       page.updateState(at: row) { state in
@@ -42,6 +39,24 @@ struct ActorStates: Sendable {
         do { try Delta.apply(bytes, to: &state) } catch { state.bytes = .empty }
       }
     }
+  }
+
+  @inline(__always) private mutating func index(adding type: RawSpan) -> Int {
+    if let index = index(of: type) { return index }
+    types.append((SmallBytes(copying: type), StateTable()))
+    return types.count - 1
+  }
+
+  mutating func set(_ state: StoredState, of name: RawSpan) {
+    let (type, key) = Self.split(name)
+    let index = index(adding: name.extracting(type))
+    types[index].table.set(state, of: name.extracting(key))
+  }
+
+  func forEachState(_ body: (_ type: SmallBytes, _ key: SmallBytes, StoredState) throws -> Void)
+    rethrows
+  {
+    for (name, table) in types { try table.forEachState { try body(name, $0, $1) } }
   }
 
   mutating func remove(_ name: RawSpan) {

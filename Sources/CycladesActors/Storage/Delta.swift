@@ -66,12 +66,7 @@ enum Delta {
       switch step {
       case .end: return
       case .set:
-        let isNew = tree[slot] == nil
-        if isNew { tree[slot] = SlotTree.Box(StoredState()) }
-        let entry = tree.uniqueBox(at: slot, of: StoredState.self)
-        if !isNew { tree.storedByteCount -= entry.value.entryByteCount }
-        defer { tree.storedByteCount += entry.value.entryByteCount }
-        try apply(&input, to: &entry.value, previous, depth: depth)
+        try tree.updateEntry(at: slot) { try apply(&input, to: &$0, previous, depth: depth) }
       case .remove:
         let count = try input.readZigzag()
         guard (0...tree.count).contains(count) else { throw FastDecoder.mismatch }
@@ -97,6 +92,20 @@ enum Delta {
       tree = try pick(&input, among: tree[slot]?.value(as: StoredState.self).collections)
     }
     return tree
+  }
+}
+
+extension SlotTree {
+  /// Changes the `StoredState` in a slot, after adding it if it is missing.
+  @inline(__always) mutating func updateEntry(
+    at slot: Int, _ change: (inout StoredState) throws -> Void
+  ) rethrows {
+    let isNew = self[slot] == nil
+    if isNew { self[slot] = Box(StoredState()) }
+    let entry = uniqueBox(at: slot, of: StoredState.self)
+    if !isNew { storedByteCount -= entry.value.entryByteCount }
+    defer { storedByteCount += entry.value.entryByteCount }
+    try change(&entry.value)
   }
 }
 

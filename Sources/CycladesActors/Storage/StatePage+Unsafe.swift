@@ -32,10 +32,10 @@ struct StatePage: Sendable {
   }
 
   /// Visits the offset and the hash of each row.
-  func forEachRow(_ body: (Int, UInt32) -> Void) {
+  func forEachRow(_ body: (Int, UInt32) throws -> Void) rethrows {
     var row = 0
     while row < bytes.count {
-      body(row, self[row].hash)
+      try body(row, self[row].hash)
       row += self[row].rowSize
     }
   }

@@ -49,6 +49,22 @@ struct StateTable: Sendable {
     if count > Self.rowsPerPage * pages.count { split() }
   }
 
+  mutating func set(_ state: StoredState, of key: RawSpan) {
+    update(key) { page, row in
+      guard state.collections.isEmpty else { return page.updateState(at: row) { $0 = state } }
+      state.bytes.withBytes { page.setState(at: row, to: $0) }
+    }
+  }
+
+  /// In no particular order.
+  func forEachState(_ body: (_ key: SmallBytes, StoredState) throws -> Void) rethrows {
+    for page in pages {
+      try page.forEachRow { row, _ in
+        try body(page.withKey(at: row) { SmallBytes(copying: $0) }, page.state(at: row))
+      }
+    }
+  }
+
   mutating func remove(_ key: RawSpan) {
     guard case (_, let page, let row?) = find(key) else { return }
     byteCount -= pages[page].byteCount(at: row)
@@ -111,12 +127,7 @@ extension StateTable {
     for _ in 0..<(try input.beginRecord()) {
       let key = try input.read(byteCount: input.readCount()) { SmallBytes(copying: $0) }
       let state = try StoredState(from: &input)
-      key.withBytes {
-        update($0) { page, row in
-          guard state.collections.isEmpty else { return page.updateState(at: row) { $0 = state } }
-          state.bytes.withBytes { page.setState(at: row, to: $0) }
-        }
-      }
+      key.withBytes { set(state, of: $0) }
     }
     try input.end()
   }

@@ -11,6 +11,8 @@ enum GroupQuery: UInt8 {
   case typed = 3
   /// The leader's `GroupReport`.
   case report = 4
+  /// For the `BackupSource`.
+  case backup = 6
   // 5 is for events, which the machine answers itself. From 16 on, see `NodeService`.
 
   static func append(_ answer: Result<[UInt8], ReplicationError>, to reply: inout Reply) {

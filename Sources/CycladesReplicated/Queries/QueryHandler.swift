@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesReplication
 import CycladesState
 
@@ -5,13 +6,17 @@ import CycladesState
 final class QueryHandler<State: ReplicatedState> {
   /// The largest state or answer that is sent.
   private let bytesMax: Int
+  private let backups: BackupSource?
   private let report: (_ group: UInt32) -> GroupReport?
   /// The log time until which a state that was too large to send is assumed to be so still.
   /// Otherwise each read would stall the reactor to encode it.
   private var oversizeUntil: UInt64 = 0
 
-  init(bytesMax: Int, report: @escaping (_ group: UInt32) -> GroupReport?) {
+  init(
+    bytesMax: Int, backups: BackupSource? = nil, report: @escaping (_ group: UInt32) -> GroupReport?
+  ) {
     self.bytesMax = bytesMax
+    self.backups = backups
     self.report = report
   }
 
@@ -45,6 +50,7 @@ final class QueryHandler<State: ReplicatedState> {
       }
     case .report:
       if let report = report(context.group) { return try GroupReport.codec.encode(report) }
+    case .backup: if let backups { return try backups.answer(body, machine, context) }
     case nil: break
     }
     throw ReplicationError(.notDone, "its leader does not know this query; upgrade that node")

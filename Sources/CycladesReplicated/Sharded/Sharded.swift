@@ -41,6 +41,7 @@ public final class Sharded<State: ReplicatedState>: Sendable {
     self.settings = settings
     self.threads = threads
     sinks = threads.map(\.queue)
+    BackupCoordinator(sinks, shardCount: settings.shards).register(in: services)
     let clients = ClientGateway.handler(sinks, coder, services)
     for thread in threads {
       thread.post { $0.host.serveClients(groupCount: settings.shards, clients) }

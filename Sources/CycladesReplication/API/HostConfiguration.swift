@@ -135,6 +135,8 @@ public struct HostConfiguration: Sendable {
   package var refitsBlankFolder = false
   /// Says in the application's terms how a peer's founding differs from this node's.
   package var explainMismatch: (@Sendable (NodeID, Founding) -> String?)?
+  /// Replaces `foundingSource`, while a backup is restored.
+  package var givenSource: FoundingSource?
   package var plantedBug: HostBug?
   /// Tests turn it off for a node that speaks like release 0.3.0.
   package var usesBundles = true

@@ -126,7 +126,7 @@ extension Group {
     // The state may have become suspect since the core confirmed them.
     guard leads || !isStateSuspect else { return redirect(confirmed) }
     let (time, deadline) = (time, machine.nextDeadline)
-    guard leads, let deadline, deadline <= time, logTime < time else {
+    guard leads, let deadline, deadline <= time, logTime < time, !isHeld else {
       return complete(confirmed, at: latest(time, deadline))
     }
     // Expiry happens at one point of the log, so a query that could observe it waits for that

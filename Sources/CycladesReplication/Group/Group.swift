@@ -24,6 +24,9 @@ final class Group {
   var isLeaving = false
   /// Keeps the group from quiescing, so that its leader notices a lost quorum sooner.
   var staysAwake = false
+  /// Until then the leader proposes no commands and fires no timers, for the cut of a backup.
+  var heldUntil: UInt64 = 0
+  var isHeld: Bool { heldUntil > reactor.now.nanoseconds }
   private let guardedCore: Guarded<Paxos>
   private(set) var core: Paxos {
     @inline(__always) _read { yield guardedCore.value }
@@ -251,7 +254,7 @@ final class Group {
   /// much expires between few entries, empty entries have to do it.
   @discardableResult
   func expireIfDue() -> Bool {
-    guard leads, let deadline = machine.nextDeadline else { return false }
+    guard leads, let deadline = machine.nextDeadline, !isHeld else { return false }
     let time = time
     // Whatever the last entry left over is due one millisecond after it.
     guard deadline <= logTime + 1 ? logTime < time : deadline + Self.expiryDelay <= time else {
@@ -426,7 +429,7 @@ final class Group {
   ///
   /// - Parameter commitWait: See `CommitWait`.
   func iterationEnding(isBatching: Bool, commitWait: UInt64, now: UInt64) {
-    if !isBatching, !incoming.isEmpty || !queries.overdue.isEmpty {
+    if !isBatching, now >= heldUntil, !incoming.isEmpty || !queries.overdue.isEmpty {
       if now < proposedAt + commitWait, queries.overdue.isEmpty, awaitsCommit {
         host.scheduleIteration(within: commitWait)
       } else {

@@ -36,7 +36,7 @@ struct AppAnnouncement: Equatable {
 
   /// "APPA".
   private static let marker: UInt32 = 0x4150_5041
-  private static let byteCount = 9
+  static let byteCount = 9
 
   var encoded: [UInt8] {
     var output = Reply()

@@ -93,6 +93,12 @@ package struct FoundingCheck: Sendable {
     let hasLostFolder = Self.hasLostFolder(
       incarnation, founders: Set(host.groups.flatMap(\.members)), running: same)
     if hasLostFolder { logger.notice("the cluster already exists; waiting to receive its state") }
+    for (peer, other) in same.sorted(by: { $0.key < $1.key }) where !hasLostFolder {
+      let source = FoundingSource(announcement: other.replica?.suffix ?? [])
+      if let reason = host.foundingSource.conflict(of: host.node, with: source, of: peer) {
+        return .failure(ReplicationError(.badConfiguration, reason))
+      }
+    }
     return .success(hasLostFolder)
   }
 

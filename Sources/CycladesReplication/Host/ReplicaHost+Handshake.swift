@@ -9,7 +9,7 @@ extension ReplicaHost {
   private var helloBody: [UInt8] {
     HelloBody.encode(
       configuration.peers[node] ?? configuration.peerListen,
-      announcement + (app?.announcement.encoded ?? []))
+      announcement + folder.identity.source.announcement + (app?.announcement.encoded ?? []))
   }
 
   func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {
@@ -112,6 +112,7 @@ extension ReplicaHost {
           ?? "node \(peer) has different shards or founding members from this node: start both "
           + "with the same settings")
     }
+    if let reason = refusal(ofSourceIn: announcement, of: peer) { return refuse(reason) }
     guard header.time == configuration.lease?.duration ?? 0,
       header.slot == configuration.lease?.maximumDrift ?? 0
     else {

@@ -34,6 +34,7 @@ struct Identity: Equatable {
   /// The addresses of a `Replica`'s peers, and its own as it was last configured.
   var addresses: [NodeID: AddressRecord] = [:]
   var ownAddress: String?
+  var source = FoundingSource.initialState
 
   private static let head = "cyclades-data 1"
   /// The required version is stored after the cluster's name, between these strings. The first
@@ -52,6 +53,7 @@ struct Identity: Equatable {
     ]
     if initialState > 0 { lines.append("initial-state \(initialState)") }
     if let architecture { lines.append("architecture \(architecture.rawValue)") }
+    if source != .initialState { lines.append("source \(source.rawValue)") }
     if let origin { lines.append("origin \(origin)") }
     if bootNumber > 0 { lines.append("life \(bootNumber)") }
     for peer in peers.keys.sorted() { lines.append("peer \(peer.rawValue) \(peers[peer]!)") }
@@ -117,6 +119,7 @@ struct Identity: Equatable {
     self.incarnation = incarnation
     self.placement = placement
     initialState = strings["initial-state"].flatMap { UInt64($0) } ?? 0
+    source = FoundingSource(rawValue: strings["source"].flatMap { UInt64($0) } ?? 0)
     origin = strings["origin"].flatMap { UInt64($0) }
     bootNumber = strings["life"].flatMap { UInt32($0) } ?? 0
     isCopy = strings["refused"] != nil
@@ -144,6 +147,7 @@ struct Identity: Equatable {
     initialState = configuration.initialState
     architecture = configuration.architecture
     founders = configuration.founders
+    source = configuration.foundingSource
   }
 }
 
@@ -194,6 +198,9 @@ final class DataFolder {
         }
         try DataFolder.check(superblock.content.identity, against: configuration, path)
         if let founders = configuration.founders { superblock.content.identity.founders = founders }
+        if superblock.content.isBlank, superblock.content.identity.source == .initialState {
+          superblock.content.identity.source = configuration.foundingSource
+        }
         if configuration.initialState > 0 {
           superblock.content.identity.initialState = configuration.initialState
         }

@@ -1,6 +1,5 @@
 public import CycladesPaxos
 import CycladesTransport
-import Glibc
 public import Logging
 
 /// Disaster recovery: continues with one node's data after a quorum is permanently lost.
@@ -243,51 +242,10 @@ public struct QuorumLoss {
     let slot = reports[index].last
     let id = SnapshotID(
       group: reports[index].id, slot: slot, number: .random(in: 1...UInt64.max))
-    let path = folder.path + "/" + SnapshotFormat.name(group: id.group, slot: slot)
-    let descriptor = try Files.open(
-      path + SnapshotFormat.unfinished, O_RDWR | O_CREAT | O_TRUNC)
-    defer { Files.close(descriptor) }
-    var offset = 0
-    var frameIndex = 0
-    var parity = FileParity()
-    func append(
-      _ content: SnapshotFrames.Frame, time: UInt64 = 0
-    ) throws(ReplicationError) {
-      var header = id.header(
-        content.kind, index: frameIndex, cluster: cluster, node: configuration.node,
-        bodyByteCount: content.body.count)
-      header.flags = content.flags
-      header.time = time
-      let frame: Bytes
-      do {
-        var buffer = try Buffer(minimumCapacity: header.frameByteCount, in: pool)
-        buffer.appendZeros(WireHeader.byteCount)
-        buffer.append(content.body)
-        frame = buffer.freeze()
-      } catch {
-        throw ReplicationError(.ioFailed, "out of memory for a snapshot: \(error)")
-      }
-      frame.seal(&header)
-      try Files.write([UInt8](copying: frame.span), to: descriptor, path, at: offset)
-      parity.add(frame.span)
-      offset += frame.byteCount
-      frameIndex += 1
-    }
     let head = SnapshotHead(
       logTime: state.logTime, schedule: state.paxos.schedule, sessions: state.sessions,
       chain: state.chain)
-    try append(.init(kind: .snapshotHead, body: head.encode()), time: head.logTime)
-    var frames = SnapshotFrames(state.machine.snapshot())
-    var last: WireHeader.Kind
-    repeat {
-      let frame = frames.next()
-      try append(frame)
-      last = frame.kind
-    } while last != .snapshotEnd
-    try Files.write(parity.finish(), to: descriptor, path, at: offset)
-    try Files.sync(descriptor, path)
-    try Files.rename(path + SnapshotFormat.unfinished, to: path)
-    try Files.syncFolder(folder.path)
+    try folder.writeSnapshot(id, head) { try state.machine.snapshot().readAll($0) }
   }
 
   /// Removes the log if the new snapshots cover all groups. A group that still has a quorum needs

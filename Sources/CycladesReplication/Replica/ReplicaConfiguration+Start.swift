@@ -41,8 +41,12 @@ extension ReplicaConfiguration {
   func foundingCheck(founders: [NodeID]) throws(ReplicationError) -> FoundingCheck? {
     let host = try host(founders: founders)
     try host.validate()
-    return FoundingCheck(host, names: peerNames) { [node] peer, other in
-      Founders.mismatch(founders, of: node, other.replica?.founders, of: peer)
+    return foundingCheck(host)
+  }
+
+  package func foundingCheck(_ host: HostConfiguration) -> FoundingCheck? {
+    FoundingCheck(host, names: peerNames) { [node] peer, other in
+      Founders.mismatch(host.groups[0].members, of: node, other.replica?.founders, of: peer)
     }
   }
 

@@ -162,12 +162,30 @@ package final class Effects {
   // MARK: Snapshots
 
   /// A copy that any thread may encode.
-  struct Stored: Sendable {
-    fileprivate var events: EventLog
+  package struct Stored: Sendable {
+    package let events: EventLog
     fileprivate var handlers: EventHandlers
     fileprivate var timers: TreeDictionary<ExactString, DeadlineTable<ScheduledCommand>.Entry>
     fileprivate var keys: TreeDictionary<ExactString, DeadlineTable<KeptReply>.Entry>
     fileprivate var order, digest: UInt64
+
+    package func acknowledged(by name: String) -> UInt64? { handlers[name]?.acknowledged }
+
+    /// In the order in which they were set.
+    package func forEachTimer(
+      _ body: (_ name: String, _ command: [UInt8], _ deadline: UInt64) throws -> Void
+    ) rethrows {
+      for (name, entry) in timers.sorted(by: { $0.value.order < $1.value.order }) {
+        try body(name.text, entry.value.command, entry.deadline)
+      }
+    }
+
+    /// In no particular order.
+    package func forEachKey(_ body: (_ name: String, KeptReply, _ deadline: UInt64) throws -> Void)
+      rethrows
+    {
+      for (name, entry) in keys { try body(name.text, entry.value, entry.deadline) }
+    }
 
     var encoded: [UInt8] {
       Reply.bytes { output in
@@ -190,7 +208,7 @@ package final class Effects {
   }
 
   /// `nil` if there has never been an effect.
-  var stored: Stored? {
+  package var stored: Stored? {
     if order == 0, events.last == 0, handlers.all.isEmpty { return nil }
     return Stored(
       events: events, handlers: handlers, timers: timers.entries, keys: keys.entries, order: order,

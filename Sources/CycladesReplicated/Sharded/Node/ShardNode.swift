@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplication
 import CycladesState
@@ -52,6 +53,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   ) throws(ReplicationError) {
     let (owner, bytesMax) = (Owner(), configuration.limits.commandBytesMax)
     let report = { group in owner.node.flatMap { GroupReport(of: group, $0.host, $0.tracker) } }
+    let backups = BackupSource(shardCount: settings.shards)
     host = try ReplicaHost(configuration, reactor: reactor, logger: logger) { group in
       if group == settings.mapGroup {
         return QueryHandler(bytesMax: .max, report: report).serving(
@@ -66,7 +68,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
         if group < replicas.count { replicas[Int(group)].eventsChanged() }
         owner.node?.observer?.eventsChanged(in: group)
       }
-      return QueryHandler(bytesMax: bytesMax, report: report).serving(machine)
+      return QueryHandler(bytesMax: bytesMax, backups: backups, report: report).serving(machine)
     }
     node = configuration.node
     self.replicas = replicas
@@ -84,6 +86,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     peers = PeerKeeper(client, tracker, names: addresses, resolver: resolver)
     self.onFailure = onFailure
     owner.node = self
+    backups.host = host
     // A shard may move to any node.
     host.holdAppVersion { [weak tracker] in
       tracker.flatMap { $0.isConfirmed ? $0.map.nodes.map { NodeID($0.id) } : nil }

@@ -7,6 +7,8 @@ final class HostedApp {
   let gate: ReleaseGate
   let encodings: EncodingScheduler
   private(set) var announcement: AppAnnouncement
+  /// Those that began with another `FoundingSource`.
+  var conflictingFounders: Set<NodeID> = []
   private let history: AppHistory
   private unowned let host: ReplicaHost
   private var firstSnapshots = FirstSnapshots()

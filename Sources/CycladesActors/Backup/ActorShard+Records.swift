@@ -1,0 +1,87 @@
+package import CycladesOperations
+package import CycladesState
+import DequeModule
+
+extension ActorShard: ActorRecordSource {
+  package func write(to writer: inout ActorRecordWriter, effects: Effects.Stored?, shardCount: Int)
+    throws
+  {
+    try states.forEachState { type, key, state in
+      key.withBytes { writer.beginState(type: type, key: $0) }
+      try state.write(to: &writer)
+    }
+    try writeMessages(to: &writer, outbox: held?.outbox ?? Outbox(format1: effects, shardCount))
+    let coder = CommandCoder<ActorShard>()
+    try effects?.forEachTimer { _, command, deadline in
+      guard case .fire(let name, let envelope) = try coder.command(from: command).kind else {
+        return
+      }
+      try writer.add(.timer(message: .init(envelope, timer: name), deadline: deadline))
+    }
+    try effects?.forEachKey { name, kept, deadline in
+      // The others belong to calls of the old cluster's nodes.
+      guard CallKey.actor(ofStoredName: name) != nil else { return }
+      try writer.add(.idempotencyKey(name: name, result: kept.reply, deadline: deadline))
+    }
+  }
+
+  private func writeMessages(to writer: inout ActorRecordWriter, outbox: Outbox) throws {
+    for actor in recipients {
+      for message in mailbox(of: actor)?.all ?? [] {
+        let envelope = Envelope(actor: actor, invocation: message.invocation)
+        try writer.add(
+          .waiting(
+            message: .init(envelope, timer: message.timer?.text), failures: message.failures,
+            crashes: message.crashes))
+      }
+    }
+    for entry in held?.setAside.entries ?? [] {
+      try writer.add(
+        .setAside(message: .init(entry.envelope, timer: entry.timer?.text), reason: entry.reason))
+    }
+    for (target, queue) in outbox.queues.sorted(by: { $0.key < $1.key }) {
+      for sent in queue.messages {
+        try writer.add(
+          .outgoing(message: .init(sent.envelope, timer: nil), target: target, index: sent.index))
+      }
+    }
+    for (source, index) in delivered.sorted(by: { $0.key < $1.key }) {
+      try writer.add(.delivered(source: source, through: index))
+    }
+  }
+}
+
+extension Outbox {
+  fileprivate init(format1 effects: Effects.Stored?, _ shardCount: Int) {
+    self.init(shardCount: shardCount, after: effects?.acknowledged(by: Self.handlerName) ?? 0)
+    if let effects { read(effects.events) }
+  }
+}
+
+extension StoredState: BackedUpValue {
+  fileprivate func write(to writer: inout ActorRecordWriter) throws {
+    try writer.addValue(bytes, entryCounts: collections.map(\.count))
+    for tree in collections {
+      try tree.forEachLeaf { slot, leaf in
+        writer.beginEntry(at: slot)
+        try leaf.value(as: StoredState.self).write(to: &writer)
+      }
+    }
+  }
+
+  mutating func add(_ entry: StoredState, at slot: Int, toCollection ordinal: Int) throws {
+    try updateEntry(at: slot, ofCollection: ordinal) { $0 = entry }
+  }
+}
+
+extension ActorRecord.Message {
+  fileprivate init(_ envelope: Envelope, timer: String?) {
+    self.init(
+      type: envelope.actor.type, key: envelope.actor.key, method: envelope.invocation.method,
+      arguments: Array(envelope.invocation.arguments), timer: timer)
+  }
+
+  var actor: ActorAddress { ActorAddress(type: type, key: key) }
+  var invocation: Invocation { Invocation(method: method, arguments: Arguments(arguments)) }
+  var envelope: Envelope { Envelope(actor: actor, invocation: invocation) }
+}

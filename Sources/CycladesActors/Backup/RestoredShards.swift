@@ -1,0 +1,94 @@
+package import CycladesOperations
+import CycladesReplicated
+import CycladesReplication
+import CycladesState
+
+/// Distributes the actors of a backup over the shards of a new cluster. The result depends only on the
+/// backup and the number of shards, so all founders agree on it.
+private struct RestoredShards {
+  /// By shard; `nil` for those of other nodes.
+  private var machines: [TypedMachine<ActorShard>?]
+
+  /// At time 0, a timer's delay is its deadline.
+  private static let context = ApplyContext(group: 0, slot: 0, time: 0)
+
+  init(_ own: [Int], of count: Int, appVersion: Int) {
+    machines = (0..<count).map { shard in
+      guard own.contains(shard) else { return nil }
+      let machine = TypedMachine(ActorShard(), appVersion: appVersion)
+      machine.amend { $0.upgrade(shardCount: count) }
+      return machine
+    }
+  }
+
+  private subscript(key: String) -> TypedMachine<ActorShard>? {
+    machines[key.shard(among: machines.count)]
+  }
+
+  func add(_ state: StoredState, of actor: ActorAddress) {
+    self[actor.key]?.amend { $0.restore(state, of: actor) }
+  }
+
+  func add(_ record: ActorRecord) {
+    switch record {
+    case .waiting(let message, let failures, let crashes):
+      self[message.key]?.amend {
+        $0.enqueue(
+          message.envelope, timer: message.timer.map { ExactString($0) }, announces: false,
+          failures: failures, crashes: crashes)
+      }
+    case .timer(let message, let deadline):
+      let timer = TurnEffects.Timer(message, deadline: deadline)
+      self[message.key]?.amend { $0.set(timer, of: message.actor, Self.context) }
+    case .setAside(let message, let reason):
+      self[message.key]?.amend {
+        $0.setAside(message.envelope, timer: message.timer.map { ExactString($0) }, reason: reason)
+      }
+    case .idempotencyKey(let name, let result, let deadline):
+      guard let actor = CallKey.actor(ofStoredName: name) else { return }
+      self[actor.key]?.effects.keep(result: result, for: name, until: deadline)
+    case .outgoing, .delivered: break
+    }
+  }
+
+  mutating func move(to folder: SeededFolder, beforeEach: () throws -> Void) throws {
+    for shard in machines.indices {
+      guard let machine = machines[shard].take() else { continue }
+      try beforeEach()
+      try folder.write(shard) { try machine.snapshot().readAll($0) }
+    }
+  }
+}
+
+extension TurnEffects.Timer {
+  init(_ message: ActorRecord.Message, deadline: UInt64) {
+    self.init(name: message.timer ?? "", setting: (deadline, message.invocation))
+  }
+}
+
+extension AppRestore {
+  /// - Parameter types: The names of the app's actor types.
+  package init(actorsFrom path: String, types: Set<String>, _ options: ActorOptions) {
+    self.init(from: path) { backup, folder, progress in
+      try backup.check(isOfActors: true, appVersion: options.appVersion)
+      let cut = backup.manifest.cut
+      var shards = RestoredShards(folder.groups, of: options.shards, appVersion: cut.appVersion)
+      var found = Set<String>()
+      try backup.readActors(progress: progress) { (type, key, state: StoredState) in
+        found.insert(type)
+        shards.add(state, of: ActorAddress(type: type, key: key))
+      } record: {
+        shards.add($0)
+      }
+      // Some unknown types are fine: a running cluster also keeps those that the app has dropped.
+      guard found.isEmpty || !found.isDisjoint(with: types) else {
+        throw ReplicationError(
+          .foreignFolder,
+          "\(path) is a backup of cluster \"\(cut.cluster)\" with the actor types "
+            + "\(found.sorted()), none of which is in `actors`. Restore it with the app that wrote it"
+        )
+      }
+      try shards.move(to: folder) { try progress(backup.shards.count) }
+    }
+  }
+}

@@ -1,0 +1,29 @@
+import CycladesState
+
+/// One attempt to capture all shards as they were at one instant.
+///
+/// It is a double collect: after all shards are captured, each confirms by a second linearizable read
+/// that it has not changed. All captures were then current between the two rounds. That depends on no
+/// clock. The leaders hold their commands only so that it succeeds under load, and for at most a lease.
+struct CutAttempt: Codable {
+  let backup: UInt64
+  /// In milliseconds.
+  let lease: Int
+
+  /// `nil` if a shard has changed, or has another leader.
+  func run(_ leaders: ShardLeaders) async throws -> [BackupQuery.Capture]? {
+    guard leaders.shards.count > 1 else { return try await capture(leaders, lease: 0) }
+    // No shard is held while another elects a leader.
+    _ = try await leaders.askAll { _ in .probe }
+    guard let captures = try await capture(leaders, lease: lease),
+      try await leaders.askAll({ .confirm(capture: captures[$0].id) }) != nil
+    else { return nil }
+    return captures
+  }
+
+  /// The first round alone.
+  func capture(_ leaders: ShardLeaders, lease: Int) async throws -> [BackupQuery.Capture]? {
+    try await leaders.askAll { _ in .capture(backup: backup, lease: lease) }?
+      .map { try StateCodec.codable().decode($0) }
+  }
+}

@@ -1,0 +1,79 @@
+package import CycladesOperations
+import CycladesPaxos
+import CycladesReplication
+public import CycladesState
+public import CycladesStateMachine
+import Logging
+
+extension ReplicatedConfiguration {
+  /// Seeds the data folder of a founder that has no data yet.
+  ///
+  /// - Parameter layout: `nil` for a `Replicated`.
+  package func run(_ restore: AppRestore, layout: (shards: Int, replicationFactor: Int)?)
+    async throws(ReplicationError)
+  {
+    if SeededFolder.isInUse(directory) {
+      return logger.notice("not restoring the backup, because the data folder is not empty")
+    }
+    try SeededFolder.removeUnfinished(directory)
+    let resolved = try await findingCluster().0.resolved()
+    if resolved.isJoining { return AppRestore.noteJoining(logger) }
+    var host = try resolved.host(founders: resolved.founders)
+    host.app = AppSettings(version: 1, groupCount: 1)
+    let settings = layout.map {
+      ShardSettings(
+        shards: $0.shards, replicationFactor: $0.replicationFactor, founders: resolved.founders)
+    }
+    if let settings {
+      host = try settings.applied(to: host, appVersion: 1)
+      host.share = HostShare(count: reactors)
+    }
+    do {
+      try await restore.run(host, reactor: resolved.reactor, logger: logger) { host in
+        guard let settings else { return resolved.foundingCheck(host) }
+        return settings.foundingCheck(host, names: peers)
+      }
+    } catch {
+      throw ReplicationError(notDone: "the backup was not restored", because: error)
+    }
+  }
+
+  /// The shards begin with the very bytes of the backup, so founders agree whatever their releases.
+  @usableFromInline func restore<State: ReplicatedState>(
+    _ initial: State, from path: String, layout: (shards: Int, replicationFactor: Int)?
+  ) async throws(ReplicationError) {
+    try initial.checkInitial()
+    let restore = AppRestore(from: path) { backup, folder, progress in
+      try backup.check(isOfActors: false, appVersion: State.appVersion)
+      guard backup.shards.count == layout?.shards ?? 1 else {
+        throw ReplicationError(
+          .badConfiguration,
+          "\(path) has \(backup.shards.count) shards, and only actors can change their number. "
+            + "Restore it with `Sharded.start` and `shards: \(backup.shards.count)`")
+      }
+      for shard in backup.shards {
+        try progress(shard)
+        try backup.checkDecoding(of: shard, by: TypedMachine(initial, skipping: skippedCommands))
+        guard folder.groups.contains(shard) else { continue }
+        try folder.write(shard) { try backup.forEachPart(of: shard, $0) }
+      }
+    }
+    try await run(restore, layout: layout)
+  }
+}
+
+extension AppBackup {
+  fileprivate func checkDecoding<State>(of shard: Int, by machine: TypedMachine<State>) throws {
+    machine.defersDecoding = true
+    do {
+      try forEachPart(of: shard) { try machine.restore($0.rawSpan) }
+      try machine.finishRestoring()
+    } catch let error as StateCodingError {
+      throw ReplicationError(
+        .foreignFolder,
+        "\(name) is a backup of \(manifest.cut.stateType ?? "") in cluster "
+          + "\"\(manifest.cut.cluster)\", and shard \(shard) does not decode as \(State.self): "
+          + "\(error). Restore it with the app that wrote it")
+    }
+  }
+}

@@ -1,0 +1,145 @@
+import CycladesPaxos
+
+/// Creates the data folder of a founder whose groups begin with given states.
+///
+/// It is built in a subfolder, whose entries then move up, the superblock last. So after a crash the
+/// folder is either complete, or no data folder at all. Unchecked: one task at a time uses it.
+package final class SeededFolder: @unchecked Sendable {
+  /// Where the logs of all groups begin.
+  package struct Start {
+    let slot: UInt64
+    let round: UInt64
+    let logTime: UInt64
+
+    package init(slot: UInt64, round: UInt64, logTime: UInt64) {
+      self.slot = slot
+      self.round = round
+      self.logTime = logTime
+    }
+  }
+
+  /// The groups of which this node is a founder.
+  package let groups: [Int]
+  private let path: String
+  private let start: Start
+  private let source: FoundingSource
+  private var lock: Int32?
+  /// One for each reactor.
+  private var folders: [DataFolder] = []
+
+  private var staging: String { "\(path)/\(Self.stagingName)" }
+  private static let stagingName = "restoring"
+
+  /// Whether a folder has data, or anything else that seeding must not replace.
+  package static func isInUse(_ path: String) -> Bool {
+    let names = (try? Files.names(in: path)) ?? []
+    guard let count = SharedFolder.hostCount(names) else {
+      return !isUnfinished(path) && names.contains { $0 != "lock" }
+    }
+    return (0..<max(1, count)).contains { index in
+      let own = SharedFolder.path(HostShare(index: index, count: count), in: path)
+      return Superblock.peek(in: own)?.isUnused != true
+    }
+  }
+
+  /// Whether a crash has interrupted the seeding of a folder.
+  package static func isUnfinished(_ path: String) -> Bool {
+    let names = (try? Files.names(in: path)) ?? []
+    return names.contains(stagingName) && SharedFolder.hostCount(names) == nil
+  }
+
+  /// Removes what an interrupted seeding has left.
+  package static func removeUnfinished(_ path: String) throws(ReplicationError) {
+    guard isUnfinished(path) else { return }
+    let lock = try Files.lock(path + "/lock")
+    defer { Files.close(lock) }
+    guard isUnfinished(path) else { return }
+    try removeNodeFiles(in: path)
+    try Files.removeTree("\(path)/\(stagingName)")
+  }
+
+  /// Leaves anything that a node without data cannot have written.
+  private static func removeNodeFiles(in path: String) throws(ReplicationError) {
+    for name in try Files.names(in: path)
+    where SharedFolder.hostCount([name]) != nil || SnapshotFormat.parse(name) != nil
+      || LogSegment.number(name) != nil || LogSegment.spareNumber(name) != nil
+      || ["ballast", "initial-state", "results"].contains(name)
+    {
+      try Files.removeTree("\(path)/\(name)")
+    }
+  }
+
+  /// - Parameter configuration: Names the node's whole folder, and the number of its reactors.
+  package init(_ configuration: HostConfiguration, _ source: FoundingSource, at start: Start)
+    throws(ReplicationError)
+  {
+    path = configuration.directory
+    self.start = start
+    self.source = source
+    groups = configuration.groups.filter { $0.members.contains(configuration.node) }.map {
+      Int($0.id)
+    }
+    try Files.makeFolder(path)
+    lock = try Files.lock(path + "/lock")
+    guard !Self.isInUse(path) else {
+      throw ReplicationError(.folderBusy, "another process has started a node in \(path)")
+    }
+    try Files.removeTree(staging)
+    var host = configuration
+    host.directory = staging
+    host.givenSource = source
+    try SharedFolder.prepare(host)
+    for index in 0..<host.share.count {
+      host.share.index = index
+      host.directory = SharedFolder.path(host.share, in: staging)
+      folders.append(try DataFolder(host))
+    }
+  }
+
+  deinit { close() }
+
+  /// Unlocks the folder, and discards what was not committed.
+  package func close() {
+    guard let lock = lock.take() else { return }
+    folders = []
+    try? Files.removeTree(staging)
+    Files.close(lock)
+  }
+
+  /// Stores the state of one of `groups`, as the parts of a snapshot.
+  package func write(_ group: Int, parts: (([UInt8]) throws -> Void) throws -> Void)
+    throws(ReplicationError)
+  {
+    let folder = folders[group % folders.count]
+    let number = source.rawValue ^ UInt64(folder.identity.node.rawValue) << 1 | 1
+    try folder.writeSnapshot(
+      SnapshotID(group: UInt32(group), slot: start.slot, number: number),
+      SnapshotHead(logTime: start.logTime), parts: parts)
+    folder.superblock.content.groups[group].last = start.slot
+    folder.superblock.content.groups[group].commit = start.slot
+  }
+
+  /// Makes it the node's data folder.
+  package func commit() throws(ReplicationError) {
+    for group in groups {
+      let folder = folders[group % folders.count]
+      folder.superblock.content.groups[group].promised = Ballot(
+        round: start.round, node: folder.identity.node)
+    }
+    for folder in exchange(&folders, with: []) {
+      folder.superblock.content.identity.requiredVersion = AppSettings.clusterVersion
+      try folder.superblock.storeNow()
+    }
+    // If a step below fails, the subfolder must stay to mark the folder as unfinished.
+    let lock = lock.take()!
+    defer { Files.close(lock) }
+    try Self.removeNodeFiles(in: path)
+    var names = try Files.names(in: staging).filter { $0 != "lock" }
+    let last = names.partition { SharedFolder.hostCount([$0]) != nil }
+    for step in [names[..<last], names[last...]] {
+      for name in step { try Files.rename("\(staging)/\(name)", to: "\(path)/\(name)") }
+      try Files.syncFolder(path)
+    }
+    try Files.removeTree(staging)
+  }
+}
