@@ -18,8 +18,8 @@ import Testing
 final class LoopbackNodes {
   var options = ActorOptions()
   private let folder = NSTemporaryDirectory() + "cyclades-actors-\(UUID())"
-  private let ports: [UInt16]
-  private var certificates: [UInt32: TLS] = [:]
+  let ports: [UInt16]
+  private(set) var certificates: [UInt32: TLS] = [:]
 
   init() throws {
     ports = try freePorts(4)

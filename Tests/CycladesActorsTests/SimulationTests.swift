@@ -301,6 +301,7 @@ private final class Bank: @unchecked Sendable {
 }
 
 private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
+  if bug == .concurrentKeyRunsTwice { return try RepeatedSales.simulate(seed: seed, bug: bug) }
   var options = ActorOptions()
   options.shards = 3
   options.plantedBug = bug
@@ -331,6 +332,13 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   func transfers() {
     for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
       do { try simulate(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
+  @Test("a call that is repeated through several nodes takes effect once")
+  func repeatedCalls() {
+    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+      do { try RepeatedSales.simulate(seed: seed) } catch { Issue.record(error) }
     }
   }
 

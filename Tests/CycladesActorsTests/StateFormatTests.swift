@@ -23,6 +23,7 @@ import Testing
     else { return nil }
     let (bytes, name) = (change.bytes.withBytes { [UInt8](copying: $0) }, name())
     states.apply(bytes.rawSpan, isDelta: change.isDelta, to: name.rawSpan)
+    #expect(try StateCodec<ActorStates>.codable().decode(snapshot).byteCount == states.byteCount)
     return bytes
   }
 

@@ -1,0 +1,109 @@
+import CycladesTransport
+import Foundation
+import Testing
+
+@testable import CycladesActors
+
+extension LoopbackNodes {
+  func startTills(_ count: UInt32 = 3) async throws -> [ActorCluster] {
+    var clusters: [ActorCluster] = []
+    for node in 1...count { clusters.append(try await start(node, [Till.self])) }
+    return clusters
+  }
+
+  func connect(tls: TLS? = nil) async throws -> ActorCluster {
+    try await .connect(
+      cluster: "test", to: ports.prefix(3).map { "127.0.0.1:\($0)" }, actors: [Till.self],
+      options: options, tls: tls)
+  }
+}
+
+@Suite struct ActorClientTests {
+  @Test func aClientDoesWhatANodeDoes() async throws {
+    let nodes = try LoopbackNodes()
+    nodes.options.messageAttemptsMax = 1
+    var clusters = try await nodes.startTills()
+    let client = try await nodes.connect()
+    func expectFirstSale() async throws {
+      for cluster in [client] + clusters {
+        let number = try await cluster.withIdempotencyKey("k") {
+          try await cluster.till().sell("tea")
+        }
+        #expect(number == 1)
+      }
+    }
+    async let slow = client.till("slow").sell("tea", after: .seconds(4))
+    try await expectFirstSale()
+    await #expect(throws: Till.Empty()) { try await client.till("b").refund() }
+    try await client.till("b").refundLater()
+    try await waitUntil { try await client.setAsideMessages().count == 1 }
+    #expect(try await client.discardMessage(client.setAsideMessages()[0].id))
+    try await client.delete(Till.self, "b")
+    #expect(try await slow == 1)
+    #expect(try await client.tillKeys() == ["a", "slow"])
+    #expect(try await client.nodes() == [1, 2, 3])
+    await #expect(throws: ReplicationError.self) { try await client.remove(3) }
+    await #expect(throws: ReplicationError.self) { try await client.leave() }
+    let garbage = try await clusters[0].answer(client: [1, 2, 3])
+    #expect(CallResult(decoding: .init(garbage)).reason.contains("cannot read"))
+
+    for cluster in clusters { await cluster.stop() }
+    clusters = try await nodes.startTills()
+    try await expectFirstSale()
+    for cluster in [client] + clusters { await cluster.stop() }
+    let error = await #expect(throws: ActorError.self) { try await client.till().sell("tea") }
+    #expect(error?.code == .interrupted && error?.outcome == .notDone)
+  }
+
+  @Test(arguments: [true, false]) func callsTakeEffectOnceWhileEachNodeFails(pauses: Bool)
+    async throws
+  {
+    let nodes = try LoopbackNodes()
+    var clusters = try await nodes.startTills()
+    let client = try await nodes.connect()
+    let isOver = Lock(false)
+    try await withThrowingDiscardingTaskGroup { group in
+      defer { isOver.withLock { $0 = true } }
+      for till in (0..<12).map({ client.till("\($0)") }) {
+        group.addTask {
+          // A late copy of the refused refund would take a later receipt.
+          while !isOver.withLock({ $0 }) {
+            await #expect(throws: Till.Empty()) { try await till.refund() }
+            for number in 1...2 {
+              let receipt = try await till.sell("tea", after: .milliseconds(150))
+              #expect(receipt == number)
+            }
+            for _ in 1...2 { try await till.refund() }
+          }
+        }
+      }
+      for index in clusters.indices {
+        try await Task.sleep(for: .milliseconds(500))
+        if pauses {
+          for runtime in clusters[index].runtimes {
+            runtime.post { _ in Thread.sleep(forTimeInterval: 3.5) }
+          }
+          await clusters[index].runtimes[0].call { _ in }
+        } else {
+          await clusters[index].stop()
+          clusters[index] = try await nodes.start(UInt32(index + 1), [Till.self])
+        }
+      }
+    }
+    for cluster in [client] + clusters { await cluster.stop() }
+  }
+
+  @Test(.enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  func aClientNeedsACertificate() async throws {
+    let nodes = try LoopbackNodes()
+    try nodes.issueCertificates()
+    let clusters = try await nodes.startTills(2)
+    let client = try await nodes.connect(tls: nodes.certificates[1])
+    #expect(try await client.till().sell("tea") == 1)
+    nodes.options.callTimeout = .seconds(1)
+    for tls in [nil, nodes.certificates[3]] {
+      await #expect(throws: ReplicationError.self) { try await nodes.connect(tls: tls) }
+    }
+    for cluster in [client] + clusters { await cluster.stop() }
+  }
+}
