@@ -1,4 +1,5 @@
 public import CycladesActors
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplicated
 import CycladesTesting
@@ -52,12 +53,20 @@ public final class ActorSimulation: @unchecked Sendable {
     _ actors: [any DurableActor.Type], seed: UInt64, options: ActorOptions? = nil,
     workload: @escaping @Sendable (ActorSimulation) async throws -> Void
   ) throws(Failure) {
+    try run(actors, seed: seed, options: options, restoringFrom: nil, workload: workload)
+  }
+
+  package static func run(
+    _ actors: [any DurableActor.Type], seed: UInt64, options: ActorOptions?,
+    restoringFrom backup: String?,
+    workload: @escaping @Sendable (ActorSimulation) async throws -> Void
+  ) throws(Failure) {
     var defaults = ActorOptions()
     defaults.shards = 4
     do {
       try ScratchFolder.with { folder in
         let nodes = try SimulatedNodes(
-          ActorTypes(actors), options ?? defaults, seed, folder: folder)
+          ActorTypes(actors), options ?? defaults, seed, folder: folder, backup: backup)
         defer { nodes.end() }
         try ActorSimulation(nodes, seed: seed).run(workload)
       }
@@ -94,6 +103,24 @@ public final class ActorSimulation: @unchecked Sendable {
 
   /// Keeps the shards in the format of release 0.3.0. Call it before the workload first waits.
   package func delayUpgrade(until time: Duration) { nodes.upgradesAt = time }
+
+  /// Has a random node take a backup.
+  package func backUp(to folder: String, plantsInconsistentCut: Bool) async throws {
+    var coordinator = nodes.coordinator(at: cluster.node, VirtualRuntime(simulation: self))
+    coordinator.skipsConfirmation = plantsInconsistentCut
+    try await coordinator.backUp(to: folder)
+  }
+
+  private struct VirtualRuntime: BackupRuntime {
+    let simulation: ActorSimulation
+
+    var now: Duration { simulation.now }
+    func randomID() -> UInt64 { simulation.random.next() }
+    func sleep(for duration: Duration) async { await simulation.sleep(for: duration) }
+    func offload<Value>(_ body: @escaping @Sendable () throws -> Value) throws -> Value {
+      try body()
+    }
+  }
 
   /// Changes with every failover.
   package var terms: [UInt64?] { nodes.terms }

@@ -1,4 +1,5 @@
 import CycladesActors
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplicated
 import CycladesTransport
@@ -19,6 +20,7 @@ final class SimulatedNodes {
   let types: ActorTypes
   private let options: ActorOptions
   private let folder: String
+  private let restore: AppRestore?
   private var random: SplitMix
   private var nodes: [NodeID: Node] = [:] { didSet { listNodes() } }
   private var ids: [NodeID] = []
@@ -38,7 +40,10 @@ final class SimulatedNodes {
   static let founders: [NodeID] = [1, 2, 3]
   private static let hostCount = 5
 
-  init(_ types: ActorTypes, _ options: ActorOptions, _ seed: UInt64, folder: String) throws {
+  init(
+    _ types: ActorTypes, _ options: ActorOptions, _ seed: UInt64, folder: String, backup: String?
+  ) throws {
+    restore = backup.map { AppRestore(actorsFrom: $0, types: types.names, options) }
     (self.types, self.options, self.folder) = (types, options, folder)
     world = World(.init(seed: seed, hosts: Self.hostCount))
     (start, random) = (world.now, SplitMix(seed: seed))
@@ -65,6 +70,10 @@ final class SimulatedNodes {
   /// Without faults only the founders, because a node that has left may be cut off for good.
   var clusters: [ActorCluster] {
     ids.filter { injectsFaults || Self.founders.contains($0) }.map { nodes[$0]!.cluster }
+  }
+
+  func coordinator(at id: NodeID, _ runtime: any BackupRuntime) -> BackupCoordinator {
+    BackupCoordinator([nodes[id]!.shards.calls], shardCount: options.shards, runtime: runtime)
   }
 
   var elapsed: Duration { world.now - start }
@@ -108,7 +117,7 @@ final class SimulatedNodes {
     logger.logLevel = .critical
     let shards = try SimulatedShardNode(
       id, ActorShard(), shards: options.shards, founders: Self.founders, in: world,
-      directory: "\(folder)/\(id)", logger: logger
+      directory: "\(folder)/\(id)", restoring: restore, logger: logger
     ) { [weak self] in self?.failure = $0 }
     let access = FaultyShardAccess(shards.access) { [weak self] shard in
       guard let self, injectsFaults else { return false }

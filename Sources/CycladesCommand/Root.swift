@@ -19,7 +19,7 @@ struct RootCommand: AsyncParsableCommand {
     subcommands: [
       DemoCommand.self, ClusterCommand.self, ServeCommand.self, StatusCommand.self,
       NodesCommand.self, ImportCommand.self, BackupCommand.self, RestoreCommand.self,
-      RecoverCommand.self,
+      ExportCommand.self, RecoverCommand.self,
       MapReduceCommand.self, RingCommand.self, SimulateCommand.self, SoakCommand.self,
       HistoriesCommand.self, ElasticityCommand.self, VersionCommand.self,
     ])

@@ -109,7 +109,10 @@ package struct BackupDirectory: Sendable {
       var head = Reply()
       head.append(littleEndian: UInt32(part.count))
       head.append(littleEndian: checksum)
-      try Files.write(head.bytes + part, to: descriptor, path, at: byteCount)
+      do { try Files.write(head.bytes + part, to: descriptor, path, at: byteCount) } catch {
+        guard Files.isOutOfSpace(error) else { throw error }
+        throw ReplicationError(.ioFailed, "cannot write to \(path): the disk is full")
+      }
       checksums.append(littleEndian: checksum)
       byteCount += headBytes + part.count
       if byteCount - syncedByteCount >= Self.unsyncedBytesMax { try sync() }

@@ -55,7 +55,9 @@ extension ReplicatedConfiguration {
         try progress(shard)
         try backup.checkDecoding(of: shard, by: TypedMachine(initial, skipping: skippedCommands))
         guard folder.groups.contains(shard) else { continue }
-        try folder.write(shard) { try backup.forEachPart(of: shard, $0) }
+        let contents = try SnapshotContents { try backup.forEachPart(of: shard, $0) }
+        contents.effects.skipEventIndices()
+        try folder.write(shard) { try contents.snapshot(of: State.self).readAll($0) }
       }
     }
     try await run(restore, layout: layout)

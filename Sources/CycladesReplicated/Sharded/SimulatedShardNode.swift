@@ -1,3 +1,4 @@
+package import CycladesOperations
 package import CycladesPaxos
 import CycladesReplication
 package import CycladesState
@@ -8,6 +9,7 @@ package import Logging
 package final class SimulatedShardNode<State: ReplicatedState> {
   private let node: ShardNode<State>
   private let world: World
+  private var queue: CallQueue?
 
   private static func address(_ node: NodeID) -> SocketAddress {
     World.address(of: Int(node.rawValue) - 1, port: 7200)
@@ -16,7 +18,8 @@ package final class SimulatedShardNode<State: ReplicatedState> {
   /// - Parameter onFailure: Called if the node has stopped by itself.
   package init(
     _ id: NodeID, _ initial: State, shards: Int, founders: [NodeID], in world: World,
-    directory: String, logger: Logger, onFailure: @escaping (ReplicationError) -> Void
+    directory: String, restoring restore: AppRestore? = nil, logger: Logger,
+    onFailure: @escaping (ReplicationError) -> Void
   ) throws {
     var options = ReactorConfiguration()
     options.poolBudgetBytes = 64 << 20
@@ -40,6 +43,7 @@ package final class SimulatedShardNode<State: ReplicatedState> {
     self.world = world
     do {
       host = try settings.applied(to: host, appVersion: State.appVersion)
+      try restore?.seed(host)
       node = try ShardNode(
         initial, settings, host,
         addresses: peers.mapValues(\.description), evictionGrace: nil, reactor: reactor,
@@ -68,6 +72,12 @@ package final class SimulatedShardNode<State: ReplicatedState> {
 
   package var access: any ShardAccess<State> { node }
 
+  /// Takes the calls of tasks.
+  package var calls: any CallSink {
+    if queue == nil { queue = CallQueue(node.calls) }
+    return queue!
+  }
+
   /// Adds a node to the cluster or removes it; `done` hears whether that is complete.
   package func change(_ id: NodeID, isAdding: Bool, _ done: @escaping (Bool) -> Void) {
     let address = Self.address(id)
@@ -85,6 +95,7 @@ package final class SimulatedShardNode<State: ReplicatedState> {
     node.host.abandon()
     for _ in 0..<100 where reactor.isDue { try? reactor.turn() }
     reactor.end()
+    queue?.close(.stopped(by: nil))
     world.revive(host)
   }
 }

@@ -11,7 +11,7 @@ package enum Files {
   }
 
   /// Whether a ``failure(_:_:_:)`` says that the disk or a quota is full.
-  static func isOutOfSpace(_ error: ReplicationError) -> Bool {
+  package static func isOutOfSpace(_ error: ReplicationError) -> Bool {
     [ENOSPC, EDQUOT].contains { error.message.hasSuffix(unsafe String(cString: strerror($0))) }
   }
 

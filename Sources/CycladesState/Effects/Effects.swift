@@ -78,6 +78,10 @@ package final class Effects {
     onEvent?()
   }
 
+  /// Keeps the next events from reusing the positions, and so the handlers' keys, of events that were
+  /// lost. Release 0.3.0 must not read the result.
+  package func skipEventIndices() { events.addGap() }
+
   /// The index through which a handler has acknowledged; `nil` if there is none of that name.
   package func acknowledged(by name: String) -> UInt64? { handlers[name]?.acknowledged }
 
@@ -209,7 +213,7 @@ package final class Effects {
 
   /// `nil` if there has never been an effect.
   package var stored: Stored? {
-    if order == 0, events.last == 0, handlers.all.isEmpty { return nil }
+    if order == 0, events.isUnused, handlers.all.isEmpty { return nil }
     return Stored(
       events: events, handlers: handlers, timers: timers.entries, keys: keys.entries, order: order,
       digest: digest)

@@ -50,7 +50,7 @@ struct EventHandlers: Sendable {
   /// The first handler whose backlog is full.
   func blocking(_ log: EventLog) -> Handler? {
     all.first {
-      isBehind($0, log) && log.last - max($0.acknowledged, $0.registeredAt) >= $0.backlogMax
+      isBehind($0, log) && log.count(after: max($0.acknowledged, $0.registeredAt)) >= $0.backlogMax
     }
   }
 

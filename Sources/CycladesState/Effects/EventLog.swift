@@ -2,6 +2,7 @@ import CycladesStateMachine
 
 /// The retained events of a group, in blocks, so that a snapshot's copy costs the next write little.
 package struct EventLog: Sendable {
+  /// One without records is a *gap* of `gapLength` indices, which no event has.
   private struct Block {
     var first: UInt64
     /// The name of its type and its bytes, for each event.
@@ -13,6 +14,8 @@ package struct EventLog: Sendable {
 
   private var blocks: [Block] = []
   private var byteCount = 0
+  /// The first index of each retained gap.
+  private var gaps: [UInt64] = []
   private(set) var origins = EventOrigins()
   /// The index of the newest event; 0 before the first.
   package private(set) var last: UInt64 = 0
@@ -21,11 +24,31 @@ package struct EventLog: Sendable {
   package private(set) var droppedByType: [String: UInt64] = [:]
 
   private static let blockBytes = 16 << 10
+  private static let gapLength: UInt64 = 1 << 40
+
+  var isUnused: Bool { last == 0 && blocks.isEmpty }
+
+  private var nextIndex: UInt64 {
+    guard let gap = gaps.last, gap > last else { return last + 1 }
+    return gap + Self.gapLength
+  }
+
+  mutating func addGap() {
+    blocks.append(Block(first: nextIndex))
+    gaps.append(nextIndex)
+  }
+
+  /// The number of events after one from which all are retained.
+  func count(after index: UInt64) -> UInt64 {
+    last - index - Self.gapLength * UInt64(gaps.count { index < $0 && $0 <= last })
+  }
 
   mutating func append(_ bytes: [UInt8], from origin: EventOrigin) {
     let type = origin.name
-    last += 1
-    if blocks.last?.records.count ?? .max >= Self.blockBytes { blocks.append(Block(first: last)) }
+    last = nextIndex
+    if !(1..<Self.blockBytes).contains(blocks.last?.records.count ?? 0) {
+      blocks.append(Block(first: last))
+    }
     let record = Reply.bytes {
       $0.append(field: type)
       $0.append(field: bytes)
@@ -48,6 +71,7 @@ package struct EventLog: Sendable {
       for (index, number) in zip(blocks[count].first..., blocks[count].origins) {
         origins.noteDropped(index, of: number)
       }
+      if blocks[count].records.isEmpty { gaps.removeFirst() }
       count += 1
     }
     if count > 0 { blocks.removeFirst(count) }
@@ -94,7 +118,7 @@ package struct EventLog: Sendable {
 
   func append(to output: inout Reply) {
     let first = blocks.first?.first ?? 1
-    let stored = origins.stored(retained: blocks.lazy.flatMap(\.origins), first: first)
+    let stored = origins.stored(retained: blocks.lazy.flatMap { zip($0.first..., $0.origins) })
     output.append(littleEndian: first)
     output.append(list: droppedByType.sorted { $0.value < $1.value } + stored) {
       $1.append(field: $0.key)
@@ -122,10 +146,11 @@ extension EventLog {
     lastByType = droppedByType
     for _ in try input.listIndices() {
       let block = try input.field()
+      if block.isEmpty { addGap() }
       var records = ByteReader(block.rawSpan)
       while !records.isAtEnd {
         let type = try records.text()
-        let label = numbers[last + 1].map { origins.all[Int($0)].origin.label }
+        let label = numbers[nextIndex].map { origins.all[Int($0)].origin.label }
         append(try records.field(), from: EventOrigin(name: type, label: label ?? ""))
       }
     }

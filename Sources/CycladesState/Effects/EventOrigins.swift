@@ -52,13 +52,13 @@ struct EventOrigins: Sendable {
   //
   //   NUL  label  NUL  the distances between its retained events, each before a comma  NUL  name
 
-  /// - Parameter retained: The origin's number for each event from `first` on.
-  func stored(retained: some Sequence<UInt32>, first: UInt64) -> [(key: String, value: UInt64)] {
+  /// - Parameter retained: The index and the origin's number of each event.
+  func stored(retained: some Sequence<(UInt64, UInt32)>) -> [(key: String, value: UInt64)] {
     let labelled = Set(all.filter { !$0.origin.label.isEmpty }.map(\.origin.name))
     if labelled.isEmpty { return [] }
     var distances = all.map { _ in "" }
     var previous = all.map { _ in UInt64(0) }
-    for (index, number) in zip(first..., retained) {
+    for (index, number) in retained {
       distances[Int(number)] += "\(index - exchange(&previous[Int(number)], with: index)),"
     }
     return zip(all, distances).filter { labelled.contains($0.0.origin.name) }

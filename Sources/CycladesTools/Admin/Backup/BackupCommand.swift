@@ -18,6 +18,8 @@ package struct BackupCommand: AsyncParsableCommand {
       milliseconds when the snapshot is taken, and every running node must be reachable.
 
       Use 'cyclades restore' to load the backup into a new cluster of any size.
+
+      With --app, it backs up a Swift app, which restores the backup with `restoringFrom`.
       """)
 
   @Option(
@@ -38,7 +40,26 @@ package struct BackupCommand: AsyncParsableCommand {
       """)
   var shardByShard = false
 
+  @OptionGroup var app: AppConnection
+
+  @Flag(help: "Print the result as JSON.")
+  var json = false
+
+  private struct Report: Encodable {
+    let cluster: String
+    let shards: Int
+    let keys: Int
+    let bytes: Int
+  }
+
+  func validate() throws {
+    if shardByShard, app.app != nil {
+      throw ValidationError("--shard-by-shard is not for apps, whose backups need only the leaders")
+    }
+  }
+
   func run() async throws {
+    if let link = try await app.open(connect) { return try await backUpApp(through: link) }
     let time = Stopwatch()
     let address = try parsed(connect, "connect")
     let cluster = try await ShardExport(through: address)
@@ -62,8 +83,12 @@ package struct BackupCommand: AsyncParsableCommand {
       }
       throw writeFailure(error, output)
     }
-    try remote?.upload(manifest)
     let bytes = manifest.shards.reduce(0) { $0 + $1.bytes }
+    try remote?.upload(
+      manifest.shards.map(\.file), manifest: BackupFolder.manifestName, byteCount: bytes)
+    let report = Report(
+      cluster: manifest.cluster, shards: manifest.shards.count, keys: keys, bytes: bytes)
+    if json { return print(try jsonLine(report)) }
     print(
       "Backed up \(keys.grouped) keys of \(manifest.shards.count) shards (\(bytes.grouped) "
         + "bytes) to \(output) in \(time.text).")

@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesStatus
 import FoundationEssentials
 
@@ -21,7 +22,8 @@ struct BackupFiles {
       entries[number] = try writers.removeValue(forKey: number)?.finish(keys: 0)
     case .discarded(let number):
       (writers[number], entries[number]) = (nil, nil)
-      try FileManager.default.removeItem(atPath: "\(folder.path)/\(BackupFolder.fileName(number))")
+      try FileManager.default.removeItem(
+        atPath: "\(folder.path)/\(BackupDirectory.fileName(number))")
     }
   }
 

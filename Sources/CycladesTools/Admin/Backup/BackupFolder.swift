@@ -1,19 +1,11 @@
-import CycladesJobs
+import CycladesOperations
 import CycladesReplication
-import CycladesRing
 package import FoundationEssentials
 
-/// A folder that holds a copy of every shard of a cluster.
+/// The server's backup: a `BackupDirectory` with the snapshot of every shard, and `manifest.json`.
 ///
-/// ```
-/// manifest.json     what there is, written last: without it the folder is no backup
-/// shard-00000       | u32 size | u64 XXH3 | part |  ...  for every part of the shard's snapshot
-/// ```
-///
-/// Integers are little-endian. For each file the manifest records its size, its numbers of parts
-/// and keys, and the XXH3 of its parts' checksums; it also has a checksum of its own. A changed
-/// byte, or a missing part or file, is therefore detected before anything is restored. Only the
-/// user who made the backup can read it.
+/// For each file the manifest records its summary and its number of keys; it also has a checksum of its
+/// own. A changed byte, or a missing part or file, is therefore detected before anything is restored.
 package struct BackupFolder {
   package struct Manifest: Codable, Equatable {
     package struct Shard: Codable, Equatable {
@@ -79,56 +71,33 @@ package struct BackupFolder {
     var digest = ""
   }
 
-  static let manifestName = "manifest.json"
-  static let partBytesMax = 1 << 30
-  let path: String
-  /// Whether the backup created the folder.
-  var isNew = false
-  /// The URL of the backup, if this is a local copy of it.
-  var origin: String?
+  static let manifestName = BackupDirectory.serverManifest
+  var directory: BackupDirectory
 
-  /// What messages call the backup.
-  var name: String { origin ?? path }
+  var path: String { directory.path }
+  var name: String { directory.name }
   private var manifestPath: String { "\(path)/\(Self.manifestName)" }
+
+  init(path: String) { directory = BackupDirectory(path: path) }
+  private init(_ directory: BackupDirectory) { self.directory = directory }
 
   /// Creates the folder, which must be new or empty.
   package static func make(_ path: String) throws -> BackupFolder {
-    let isNew = !FileManager.default.fileExists(atPath: path)
-    let names: [String]
-    do throws(ReplicationError) {
-      try Files.makeFolder(path)
-      names = try Files.names(in: path)
-    } catch {
-      throw CommandFailure("cannot create the folder \(path): \(error.message)")
-    }
-    guard names.isEmpty else {
-      throw CommandFailure(
-        "the folder \(path) is not empty. Choose a new or empty one for the backup")
-    }
-    return BackupFolder(path: path, isNew: isNew)
+    try asCommand { BackupFolder(try .make(path)) }
   }
 
   /// Removes the files of an unfinished backup.
-  package func discard() {
-    if FileManager.default.fileExists(atPath: manifestPath) { return }
-    let names = (try? Files.names(in: path)) ?? []
-    for name in names { try? FileManager.default.removeItem(atPath: "\(path)/\(name)") }
-    if isNew { try? FileManager.default.removeItem(atPath: path) }
-  }
+  package func discard() { directory.discard() }
 
-  static func digest(_ bytes: [UInt8]) -> UInt64 { Ring.position(of: bytes.span) }
+  private static func asCommand<Value>(_ body: () throws -> Value) throws -> Value {
+    do { return try body() } catch let error as ReplicationError {
+      throw CommandFailure(error.message)
+    }
+  }
 
   static func text(_ digest: UInt64) -> String {
     let digits = String(digest, radix: 16)
     return String(repeating: "0", count: 16 - digits.count) + digits
-  }
-
-  static func littleEndian<T: FixedWidthInteger>(_ value: T) -> [UInt8] {
-    (0..<T.bitWidth / 8).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
-  }
-
-  private static func number<T: FixedWidthInteger>(_ bytes: [UInt8], as type: T.Type) -> T {
-    bytes.reversed().reduce(0) { $0 << 8 | T($1) }
   }
 
   // MARK: Writing
@@ -136,59 +105,29 @@ package struct BackupFolder {
   /// Writes the parts of one shard, and syncs them.
   package struct Writer {
     private let shard: Int
-    private let file: OpenFile
-    private var sums: [UInt8] = []
-    private var bytes = 0
-    private var parts = 0
+    private let file: BackupDirectory.Writer
 
     package init(shard: Int, in folder: BackupFolder) throws {
       self.shard = shard
-      file = try OpenFile(creating: "\(folder.path)/\(BackupFolder.fileName(shard))")
+      file = try BackupDirectory.Writer(shard: shard, in: folder.directory)
     }
 
-    package mutating func add(_ part: [UInt8]) throws {
-      let sum = littleEndian(BackupFolder.digest(part))
-      try file.write(littleEndian(UInt32(part.count)) + sum + part)
-      sums += sum
-      bytes += 12 + part.count
-      parts += 1
-    }
+    package mutating func add(_ part: [UInt8]) throws { try file.add(part) }
 
     /// Syncs the file and returns its manifest entry.
     package func finish(keys: Int) throws -> Manifest.Shard {
-      try file.sync()
+      let summary = try file.finish()
       return Manifest.Shard(
-        shard: shard, file: BackupFolder.fileName(shard), bytes: bytes, parts: parts, keys: keys,
-        digest: text(BackupFolder.digest(sums)))
+        shard: shard, file: BackupDirectory.fileName(shard), bytes: summary.byteCount,
+        parts: summary.partCount, keys: keys, digest: text(summary.digest))
     }
   }
 
-  static func fileName(_ shard: Int) -> String {
-    "shard-" + String(repeating: "0", count: 5 - String(shard).count) + String(shard)
-  }
-
-  /// Writes the manifest atomically, by renaming a temporary file. When this returns, the backup
-  /// survives a power cut.
+  /// Writes the manifest. When this returns, the backup survives a power cut.
   package func finish(_ manifest: Manifest) throws {
     var manifest = manifest
     manifest.digest = try Self.sum(manifest)
-    let draft = manifestPath + ".new"
-    let file = try OpenFile(creating: draft)
-    try file.write(Self.encode(manifest))
-    try file.sync()
-    try FileManager.default.moveItem(atPath: draft, toPath: manifestPath)
-    try syncNames()
-  }
-
-  /// Syncs the folder and its ancestors, which may also be new.
-  private func syncNames() throws {
-    var folder = URL(filePath: path).standardizedFileURL
-    try OpenFile(reading: folder.path).sync()
-    while folder.path != "/" {
-      folder.deleteLastPathComponent()
-      // An ancestor that cannot be read or synced was not created for the backup.
-      try? OpenFile(reading: folder.path).sync()
-    }
+    try directory.finish(Self.manifestName, with: Self.encode(manifest))
   }
 
   private static func encode(_ manifest: Manifest) throws -> [UInt8] {
@@ -200,7 +139,7 @@ package struct BackupFolder {
   private static func sum(_ manifest: Manifest) throws -> String {
     var manifest = manifest
     manifest.digest = ""
-    return text(digest(try encode(manifest)))
+    return text(BackupDirectory.digest(try encode(manifest)))
   }
 
   // MARK: Reading
@@ -213,55 +152,25 @@ package struct BackupFolder {
           + "another backup")
     }
     guard let manifest = try? JSONDecoder().decode(Manifest.self, from: data),
-      manifest.format == 1, manifest.digest == (try? Self.sum(manifest))
+      manifest.format == 1, manifest.digest == (try? Self.sum(manifest)),
+      manifest.shards.allSatisfy({ $0.file == BackupDirectory.fileName($0.shard) })
     else {
       throw CommandFailure(
         "\(name)/\(Self.manifestName) is corrupt, or was written by a newer version of Cyclades")
     }
-    for shard in manifest.shards {
-      let file = "\(name)/\(shard.file)"
-      let local = "\(path)/\(Self.fileName(shard.shard))"
-      let size =
-        FileManager.default.fileExists(atPath: local)
-        ? try OpenFile(reading: local).seekToEnd() : nil
-      guard shard.file == Self.fileName(shard.shard), size == shard.bytes else {
-        throw CommandFailure(
-          "\(file) is missing or has the wrong size (expected \(shard.bytes) bytes). Use "
-            + "another copy of the backup")
-      }
-    }
+    for shard in manifest.shards { _ = try parts(of: shard) }
     return manifest
+  }
+
+  private func parts(of shard: Manifest.Shard) throws -> BackupDirectory.Reader {
+    let summary = BackupDirectory.Summary(
+      byteCount: shard.bytes, partCount: shard.parts, digest: UInt64(shard.digest, radix: 16) ?? 0)
+    return try Self.asCommand { try .init(shard: shard.shard, in: directory, expecting: summary) }
   }
 
   /// Reads the parts of a shard's file, verifying each part and finally the whole file.
   func read(_ shard: Manifest.Shard, _ take: ([UInt8]) throws -> Void) throws {
-    let name = "\(name)/\(shard.file)"
-    guard let file = try? OpenFile(reading: "\(path)/\(shard.file)") else {
-      throw CommandFailure("cannot read \(name). Check its permissions")
-    }
-    var (offset, parts, sums) = (0, 0, [UInt8]())
-    while case let head = try file.bytes(upTo: 12), !head.isEmpty {
-      let size = head.count == 12 ? Int(Self.number(Array(head[..<4]), as: UInt32.self)) : -1
-      guard size >= 0, size <= Self.partBytesMax else {
-        throw CommandFailure("\(name) is corrupt at byte \(offset). Use another copy of the backup")
-      }
-      let part = try file.bytes(upTo: size)
-      guard part.count == size,
-        Self.digest(part) == Self.number(Array(head[4...]), as: UInt64.self)
-      else {
-        throw CommandFailure(
-          "\(name) is corrupt between bytes \(offset) and \(offset + size). Use another copy "
-            + "of the backup")
-      }
-      sums += head[4...]
-      offset += 12 + size
-      parts += 1
-      try take(part)
-    }
-    guard parts == shard.parts, Self.text(Self.digest(sums)) == shard.digest else {
-      throw CommandFailure(
-        "\(name) is corrupt: its contents do not match the manifest. Use another copy of the "
-          + "backup")
-    }
+    let parts = try parts(of: shard)
+    while let part = try Self.asCommand(parts.next) { try take(part) }
   }
 }

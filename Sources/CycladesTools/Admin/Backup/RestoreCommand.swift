@@ -1,6 +1,7 @@
 import CycladesJobs
 import ArgumentParser
 import CycladesClient
+import CycladesOperations
 import CycladesStore
 import FoundationEssentials
 import Glibc
@@ -36,8 +37,17 @@ package struct RestoreCommand: AsyncParsableCommand {
   @Flag(help: "Print the backup as Redis commands, for 'redis-cli --pipe'.")
   var commands = false
 
+  @Option(
+    help: ArgumentHelp(
+      "Verify the backup of a Swift app and copy it into this new folder, for `restoringFrom`.",
+      valueName: "dir"))
+  var output: String?
+
   func validate() throws {
-    guard [connect != nil, check, commands].count(where: { $0 }) == 1 else {
+    if let output, output.contains("://") || connect != nil || check || commands {
+      throw ValidationError("--output is a folder, and excludes --connect, --commands and --check")
+    }
+    guard [connect != nil, check, commands, output != nil].count(where: { $0 }) == 1 else {
       throw ValidationError("specify exactly one of --connect, --commands and --check")
     }
     guard !input.isEmpty else { throw ValidationError("--input is required") }
@@ -47,14 +57,20 @@ package struct RestoreCommand: AsyncParsableCommand {
     let time = Stopwatch()
     let remotes = try input.map(S3Backup.init)
     defer { for remote in remotes { remote?.removeLocalCopy() } }
-    if remotes.contains(where: { $0 != nil }) {
+    let target = try output.map(BackupDirectory.make)
+    defer { target?.discard() }
+    if target != nil || remotes.contains(where: { $0 != nil }) {
       onInterruption { number in
+        target?.discard()
         for remote in remotes { remote?.removeLocalCopy() }
         _exit(128 + number)
       }
     }
-    let backup = try BackupSet(
-      zip(remotes, input).map { try $0?.download() ?? BackupFolder(path: $1) })
+    let folders = try zip(remotes, input).map { try $0?.download() ?? BackupFolder(path: $1) }
+    if target != nil || folders[0].directory.has(BackupDirectory.appManifest) {
+      return try fetchApp(folders[0].directory, to: target)
+    }
+    let backup = try BackupSet(folders)
     let terminal = Terminal(descriptor: STDERR_FILENO)
     defer { terminal.clear() }
     var keys = 0

@@ -1,9 +1,10 @@
 import CycladesJobs
 import CycladesMapReduce
+import CycladesOperations
 import FoundationEssentials
 import Glibc
 
-/// A backup under a prefix on S3, with the files of a ``BackupFolder`` as its objects.
+/// A backup under a prefix on S3, with the files of a `BackupDirectory` as its objects.
 ///
 /// It passes through a temporary folder. So a slow upload does not make the cluster hold its
 /// snapshots, and a restore writes exactly the bytes that it has verified.
@@ -38,11 +39,11 @@ struct S3Backup: Sendable {
   }
 
   /// Uploads the manifest last, so that an interrupted upload is never taken for a backup.
-  func upload(_ manifest: BackupFolder.Manifest) throws {
+  func upload(_ files: [String], manifest: String, byteCount: Int) throws {
     let remote = try S3Folder(url, for: .output)
-    let progress = Transfer("uploaded", total: manifest.shards.reduce(0) { $0 + $1.bytes })
+    let progress = Transfer("uploaded", total: byteCount)
     let isWritten = try remote.whileClaimed {
-      for name in manifest.shards.map(\.file) + [BackupFolder.manifestName] {
+      for name in files + [manifest] {
         let file = try OpenFile(reading: "\(localPath)/\(name)")
         try remote.upload(name) { progress.counting(try file.bytes(upTo: 1 << 20)) }
       }
@@ -52,12 +53,13 @@ struct S3Backup: Sendable {
 
   func download() throws -> BackupFolder {
     var folder = try BackupFolder.make(localPath)
-    folder.origin = url
+    folder.directory.name = url
+    let manifests = [BackupDirectory.serverManifest, BackupDirectory.appManifest]
     let remote = try S3Folder(url, for: .input)
     let sizes = try remote.sizes().filter { name, _ in
-      name == BackupFolder.manifestName || name.hasPrefix("shard-") && Int(name.dropFirst(6)) != nil
+      manifests.contains(name) || name.hasPrefix("shard-") && Int(name.dropFirst(6)) != nil
     }
-    guard sizes[BackupFolder.manifestName] != nil else { return folder }
+    guard sizes.keys.contains(where: manifests.contains) else { return folder }
     let progress = Transfer("downloaded", total: sizes.values.reduce(0, +))
     for (name, size) in sizes {
       let file = try OpenFile(creating: "\(localPath)/\(name)")

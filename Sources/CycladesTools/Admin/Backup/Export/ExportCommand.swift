@@ -1,0 +1,69 @@
+import ArgumentParser
+import CycladesJobs
+import CycladesOperations
+import CycladesReplication
+import Glibc
+
+/// `cyclades export`: writes the backup of an app as JSON Lines.
+package struct ExportCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "export",
+    abstract: "Write the backup of a Swift app as JSON Lines, for table jobs.",
+    discussion: """
+      Each type of actor becomes TYPE.jsonl, with the columns type, key and state. A replicated \
+      state becomes state.jsonl, with a row for each entry of each of its fields. Messages, timers \
+      and events go into files that begin with '_', which a job on the whole folder skips.
+      """)
+
+  @Option(
+    help: ArgumentHelp("The folder or s3://BUCKET/PREFIX of an app's backup.", valueName: "dir"))
+  var input: String
+
+  @Option(help: ArgumentHelp("A new or empty folder.", valueName: "dir"))
+  var output: String
+
+  @Flag(help: "Print the result as JSON.")
+  var json = false
+
+  func validate() throws {
+    if output.contains("://") { throw ValidationError("--output must be a folder") }
+  }
+
+  func run() throws {
+    guard (try? Files.names(in: output))?.isEmpty != false else {
+      throw CommandFailure("the folder \(output) is not empty. Choose a new or empty one")
+    }
+    let remote = try S3Backup(input)
+    defer { remote?.removeLocalCopy() }
+    let target = try BackupDirectory.make(output)
+    onInterruption { number in
+      remote?.removeLocalCopy()
+      target.discard()
+      _exit(128 + number)
+    }
+    let report: AppBackupReport
+    do {
+      report = try export(remote?.download().directory ?? BackupDirectory(path: input))
+      try target.finish("_SUCCESS", with: [])
+    } catch {
+      target.discard()
+      throw error
+    }
+    if json { return print(try jsonLine(report)) }
+    print("Exported \(report.text) to \(output).")
+    for (file, count) in (report.rows ?? [:]).sorted(by: { $0.key < $1.key }) {
+      print("  \(file): \(count.grouped) row\(count == 1 ? "" : "s")")
+    }
+  }
+
+  private func export(_ source: BackupDirectory) throws -> AppBackupReport {
+    let backup = try AppBackup(source)
+    let terminal = Terminal(descriptor: STDERR_FILENO)
+    defer { terminal.clear() }
+    var report = AppBackupReport(backup.manifest)
+    report.rows = try ExportTables(in: output).write(backup) {
+      terminal.progress(Double($0) / Double(backup.shards.count), "exporting")
+    }
+    return report
+  }
+}
