@@ -128,6 +128,7 @@ struct RepeatedSales {
       let keys = await persistently { try await $0.tillKeys() }
       if keys.count(where: { $0 == "\(till)" }) != 1 { throw Violation(message: "listed \(keys)") }
       if simulation.now > .seconds(8) { return await simulation.endFaults() }
+      await simulation.sleep(for: .milliseconds(simulation.random(in: 0..<500)))
     }
   }
 }
