@@ -1,15 +1,12 @@
-import CycladesTools
+import CycladesMonitor
 import CycladesServer
 import CycladesTransport
-import Synchronization
 
 /// The HTTP port of `cyclades serve`.
 final class StoreMonitor: Monitor {
   private let node: Sampler<NodeSample>
   private let cluster: Sampler<ClusterOverview>
-  /// Checked only until it holds. While shards move, all nodes may be learners of some at once,
-  /// and must not all lose their clients for that.
-  private let hasVoted = Atomic(false)
+  private let readiness = Readiness()
 
   init(_ server: StoreServer) {
     node = Sampler { await server.sample() }
@@ -20,12 +17,9 @@ final class StoreMonitor: Monitor {
 
   func checkReady() throws(HTTPResponse) {
     let sample = try node.value()
-    guard sample.hasQuorum, sample.servesData else { throw HTTPResponse(503, "no quorum") }
-    if hasVoted.load(ordering: .relaxed) { return }
-    guard try cluster.value().isVoting else {
-      throw HTTPResponse(503, "the node is catching up, and does not vote in all its shards yet")
-    }
-    hasVoted.store(true, ordering: .relaxed)
+    let hasQuorum = sample.hasQuorum && sample.servesData
+    if hasQuorum, readiness.needsSurvey { readiness.record(isVoting: try cluster.value().isVoting) }
+    if let obstacle = readiness.obstacle(hasQuorum: hasQuorum) { throw HTTPResponse(503, obstacle) }
   }
 
   func permissions(of request: HTTPRequest) throws(HTTPResponse) -> (String) -> Bool {

@@ -60,20 +60,15 @@ struct ClusterStatus {
   ) -> StatusReport.Shard {
     let slots = cluster.table.slots(of: Int(group.id))
     let split = cluster.table.split(of: Int(group.id))
-    return StatusReport.Shard(
-      id: group.id, firstSlot: slots.lowerBound, lastSlot: slots.upperBound - 1,
-      members: group.membership == nil
-        ? planned(group.id) ?? group.members.map(\.rawValue) : group.holders.map(\.rawValue),
-      learners: group.learners.isEmpty ? nil : group.learners.map(\.rawValue),
-      planned: planned(group.id), leader: group.leader?.rawValue,
-      role: group.role.map { "\($0)" } ?? "none",
-      ballot: "\(group.ballot.round).\(group.ballot.node.rawValue)",
-      commit: group.commit, applied: group.applied, lag: group.commit - group.applied,
-      keys: keyCounts[group.id] ?? 0, splitsAt: split?.slot,
-      splitsInto: split.map { UInt32($0.target) },
-      secondsAhead: group.secondsAhead > 0 ? group.secondsAhead : nil,
-      mergesInto: map?.layout?.merges.first { $0.source == group.id }.map { UInt32($0.target) },
-      reason: reason(of: group, split)?.rawValue)
+    var shard = StatusReport.Shard(group, planned: planned(group.id))
+    shard.firstSlot = slots.lowerBound
+    shard.lastSlot = slots.upperBound - 1
+    shard.keys = keyCounts[group.id] ?? 0
+    shard.splitsAt = split?.slot
+    shard.splitsInto = split.map { UInt32($0.target) }
+    shard.mergesInto = map?.layout?.merges.first { $0.source == group.id }.map { UInt32($0.target) }
+    shard.reason = reason(of: group, split)?.rawValue
+    return shard
   }
 
   private func reason(of group: GroupStatus, _ split: SlotTable.Split?) -> StatusReport.Shard
@@ -144,26 +139,5 @@ struct ClusterStatus {
     if cluster.rebalancer?.isWaitingToJoin == true { report.waits = [report.joinWait] }
     report.waits = report.correctedWaits
     return report
-  }
-}
-
-extension GroupStatus {
-  /// The members, followed by those that the latest change removes: the group may need their votes
-  /// until that change takes effect.
-  var holders: [NodeID] {
-    members + (membership?.members.map(\.id) ?? []).filter { !members.contains($0) }
-  }
-
-  /// The members whose votes do not count yet: a learner until its promotion takes effect, and a
-  /// node that lost its data folder from the moment it reconnects.
-  var learners: [NodeID] {
-    let members = [membership, nextMembership].flatMap { $0?.members ?? [] }
-    return Set(members.filter { $0.kind == .learner }.map(\.id) + forgetful).sorted()
-  }
-
-  /// The members that vote, or will once they have caught up.
-  fileprivate var voters: [NodeID] {
-    let members = [membership, nextMembership].flatMap { $0?.members ?? [] }
-    return Set(members.filter { $0.kind != .observer }.map(\.id)).sorted()
   }
 }

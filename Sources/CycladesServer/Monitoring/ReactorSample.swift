@@ -19,17 +19,6 @@ struct ReactorSample: Sendable {
     case limitBytes
   }
 
-  struct Replica: Sendable {
-    let group: UInt32
-    /// The round of the ballot that this replica leads; `nil` if it does not lead.
-    let ledRound: Int?
-    let commit: Int
-    let applied: Int
-    let keys: Int
-    let members: [UInt32]
-    let learners: [UInt32]
-  }
-
   /// The most slow commands and client names.
   static let rowsMax = 20
   private static let textBytesMax = 200
@@ -114,10 +103,10 @@ struct ReactorSample: Sendable {
     return histogram
   }
 
-  var replicas: [Replica] {
+  var replicas: [ReplicaSample] {
     rows(.replica, least: 6).map { numbers, _ in
       let (nodes, count) = (numbers[6...].map(UInt32.init(clamping:)), max(0, numbers[5]))
-      return Replica(
+      return ReplicaSample(
         group: UInt32(clamping: numbers[0]), ledRound: numbers[1] < 0 ? nil : numbers[1],
         commit: numbers[2], applied: numbers[3], keys: numbers[4],
         members: Array(nodes.prefix(count)), learners: Array(nodes.dropFirst(count)))

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CycladesReplication
 import CycladesStatus
 import CycladesTransport
 import Glibc
@@ -16,6 +17,8 @@ package struct StatusCommand: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp("The address of any node (plain or cluster port).", valueName: "host:port"))
   var connect: String
+
+  @OptionGroup var app: AppConnection
 
   @Flag(help: "Print the contacted node's report as one line of JSON.")
   var json = false
@@ -42,20 +45,38 @@ package struct StatusCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
+    if let link = try await app.open(connect) { return try await print { try await show(link) } }
     let address: SocketAddress
     do {
       address = try SocketAddress(parsing: connect)
     } catch {
       throw CommandFailure("--connect: \(error)")
     }
+    try await print { try await show(address) }
+  }
+
+  private func print(_ show: () async throws -> String) async throws {
     let clears = watch && !json && isatty(STDOUT_FILENO) == 1
-    var text = try await show(address)
+    var text = try await show()
     while true {
       writeAll((clears ? "\u{1B}[H\u{1B}[J" : "") + text + "\n", to: STDOUT_FILENO)
       guard watch else { return }
       try await Task.sleep(for: .seconds(1))
-      text = try await retrying { try await show(address) }
+      text = try await retrying(show)
     }
+  }
+
+  private func show(_ link: ClientLink) async throws -> String {
+    let report: AppReport
+    do {
+      report = try await link.report()
+    } catch {
+      // The link reconnects, so a watch outlasts the restart of its node.
+      guard watch, !json, error.code == .notDone else { throw CommandFailure(error.message) }
+      return error.message
+    }
+    if check { return try report.health(ofAllNodes: allNodes) }
+    return json ? try report.status.jsonLine() : report.status.text
   }
 
   private func show(_ address: SocketAddress) async throws -> String {
@@ -121,13 +142,14 @@ extension StatusReport.Shard {
     return explanation.map { "shard \(id) is \(what): \($0)" }
   }
 
-  /// The voters, followed by the learners that are still catching up.
-  var memberText: String {
-    let learners = learners ?? []
-    func list(_ nodes: [UInt32]) -> String { nodes.map(String.init).joined(separator: ",") }
-    return list(members.filter { !learners.contains($0) })
-      + (learners.isEmpty ? "" : " (\(list(learners)) joining)")
-  }
+  var memberText: String { memberList(members, learners: learners ?? []) }
+}
+
+/// The voters, followed by the learners that are still catching up.
+func memberList(_ members: [UInt32], learners: [UInt32]) -> String {
+  func list(_ nodes: [UInt32]) -> String { nodes.map(String.init).joined(separator: ",") }
+  return list(members.filter { !learners.contains($0) })
+    + (learners.isEmpty ? "" : " (\(list(learners)) joining)")
 }
 
 /// Merges the status reports of several nodes into one view of the cluster.

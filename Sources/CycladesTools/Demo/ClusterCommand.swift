@@ -1,3 +1,4 @@
+import CycladesMonitor
 import CycladesSupport
 import CycladesMapReduce
 import ArgumentParser

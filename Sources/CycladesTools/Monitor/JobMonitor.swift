@@ -1,4 +1,5 @@
 import CycladesMapReduce
+import CycladesMonitor
 import CycladesTransport
 
 /// The HTTP port of `cyclades mapreduce node`.

@@ -1,3 +1,4 @@
+package import CycladesMonitor
 import CycladesSupport
 package import ArgumentParser
 package import CycladesTransport
@@ -37,7 +38,11 @@ package struct MonitoringOptions: ParsableArguments {
     }
     var address = try parsed(http, "http")
     if address.port == 0 { address = address.withPort(try freePorts(1)[0]) }
-    try HTTPServer.start(on: address, tls: tls, logger: logger) { monitor.respond(to: $0) }
+    do {
+      _ = try HTTPServer.start(monitor, on: address, setting: "--http", tls: tls, logger: logger)
+    } catch {
+      throw CommandFailure(error.description)
+    }
     return "\(tls == nil ? "http" : "https")://\(address)/"
   }
 }

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import CycladesOperations
 @testable import CycladesServer
 @testable import CycladesStatus
 

@@ -1,11 +1,25 @@
-import CycladesSupport
-import CycladesReplication
+package import CycladesSupport
 
-extension ClusterOverview {
+/// The figures of a node from which problems follow.
+package protocol NodeHealth {
+  var usedBytes: Int { get }
+  var limitBytes: Int? { get }
+  var divergences: Int { get }
+  /// Seconds since 1970.
+  var certificateExpiry: Int? { get }
+}
+
+extension ClusterSurvey {
   private static let certificateWarningSeconds = 14 * 86_400
 
   /// The problems, critical ones first.
-  func diagnose(_ report: StatusReport) -> [Problem] {
+  ///
+  /// - Parameter time: Milliseconds since 1970.
+  package func problems<Figures: NodeHealth>(figures: [UInt32: Figures], waits: [Wait], time: Int)
+    -> [Problem]
+  {
+    let nodes = report.nodes
+    let shards = corrected.shards
     var problems: [Problem] = []
     func add(
       _ severity: Problem.Severity, _ noun: String, _ ids: [UInt32], _ one: String, _ many: String,
@@ -21,13 +35,9 @@ extension ClusterOverview {
       problems.append(Problem(severity, "\(subject) \(rest)"))
     }
     func ids(_ isAffected: (Figures) -> Bool) -> [UInt32] {
-      nodes.filter { $0.figures.map(isAffected) ?? false }.map(\.id)
+      nodes.filter { figures[$0.id].map(isAffected) ?? false }.map(\.id)
     }
-    let down = nodes.filter { $0.state == "down" }.map(\.id)
-    func spareVotes(_ shard: Shard) -> Int {
-      let voters = Set(shard.members).subtracting(shard.learners)
-      return voters.subtracting(down).count - (voters.count / 2 + 1)
-    }
+    let down = nodes.filter { !$0.isConnected }.map(\.id)
 
     add(
       .critical, "Shard", shards.filter { spareVotes($0) < 0 }.map(\.id), "has", "have",
@@ -39,16 +49,16 @@ extension ClusterOverview {
       .critical, "Node", report.nodes.filter { $0.isDiskFull == true }.map(\.id), "has", "have",
       "almost no disk space left. Writes may be refused: free some, or enlarge the disk.")
     add(
-      .warning, "Node", down, "is", "are", "down, or unreachable from node \(node).")
+      .warning, "Node", down, "is", "are", "down, or unreachable from node \(report.node).")
     add(
       .warning, "Shard",
       shards.filter { spareVotes($0) == 0 && $0.members.contains(where: down.contains) }.map(\.id),
       "is", "are", "one failure away from losing the quorum. Do not stop another node.")
     add(
-      .warning, "Node", nodes.filter { $0.state == "silent" }.map(\.id), "is", "are",
+      .warning, "Node", nodes.filter { state(of: $0) == "silent" }.map(\.id), "is", "are",
       "connected but slow to answer. Look for a long command or an overloaded machine.")
     add(
-      .warning, "Node", ids { $0.lag > Self.lagMax }, "is", "are",
+      .warning, "Node", nodes.map(\.id).filter { lag(of: $0) > Self.lagMax }, "is", "are",
       "more than \(Self.lagMax) log entries behind.")
     add(
       .warning, "Node", ids { $0.usedBytes >= ($0.limitBytes ?? .max) / 10 * 9 }, "uses", "use",
@@ -67,7 +77,7 @@ extension ClusterOverview {
     for text in waits.filter(\.isBlocked).map(\.text) + [shortage].compactMap(\.self) {
       problems.append(Problem(.warning, text.prefix(1).uppercased() + text.dropFirst() + "."))
     }
-    if mapLeader == nil {
+    if report.mapLeader != nil, mapLeader == nil {
       problems.append(
         Problem(.warning, "The cluster map has no leader, so nodes cannot join or leave."))
     }

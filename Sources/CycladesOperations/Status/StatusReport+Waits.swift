@@ -4,12 +4,14 @@
 extension StatusReport {
   /// The waits of the groups that `isIncluded` selects, one for all that have the same cause. The
   /// cluster map is passed to it like a shard.
-  package func findWaits(where isIncluded: (Shard) -> Bool = { _ in true }) -> [Wait] {
-    WaitFinder(self).waits(where: isIncluded)
+  package func findWaits(
+    advising advice: WaitAdvice = .server, where isIncluded: (Shard) -> Bool = { _ in true }
+  ) -> [Wait] {
+    WaitFinder(self, advice).waits(where: isIncluded)
   }
 
   /// What a change of the cluster map would wait for, in words; `nil` if it has a leader.
-  package var mapObstacle: String? { WaitFinder(self).mapObstacle }
+  package var mapObstacle: String? { WaitFinder(self, .server).mapObstacle }
 
   /// The group of the cluster map.
   package var mapGroup: UInt32 {
@@ -45,8 +47,20 @@ extension StatusReport {
   package var hasLostNodes: Bool { nodes.contains { $0.isDraining && !$0.isConnected } }
 }
 
+/// The remedies that waits name: commands for the server, and calls for an app.
+package struct WaitAdvice: Sendable {
+  fileprivate let recover, drain, cancelDrain: String
+
+  package static let server = WaitAdvice(
+    recover: "see 'cyclades recover --help'", drain: "drain",
+    cancelDrain: "cancel with 'cyclades nodes up'")
+  static let app = WaitAdvice(
+    recover: "call `recover` on a stopped survivor", drain: "remove",
+    cancelDrain: "cancel by adding the leaving node again")
+}
+
 /// `node 3`, `nodes 2, 3` or `40 nodes`.
-private func named(_ noun: String, _ ids: [UInt32]) -> String {
+func named(_ noun: String, _ ids: [UInt32]) -> String {
   if ids.count > 8 { return "\(ids.count) \(noun)s" }
   return "\(noun)\(ids.count == 1 ? "" : "s") \(ids.map(String.init).joined(separator: ", "))"
 }
@@ -67,8 +81,10 @@ private struct WaitFinder {
   private let spares: Set<UInt32>
   private let unreachable: Set<UInt32>
   private let draining: Set<UInt32>
+  private let advice: WaitAdvice
 
-  init(_ report: StatusReport) {
+  init(_ report: StatusReport, _ advice: WaitAdvice) {
+    self.advice = advice
     map = report.mapGroup
     spares = Set((report.spares ?? []).map(\.id))
     unreachable = Set(report.nodes.filter { !$0.isConnected }.map(\.id))
@@ -187,11 +203,12 @@ private struct WaitFinder {
     case .map: "the cluster map"
     case .quorum:
       "a majority of the replicas\(place); \(nodes) \(isDown) unreachable or cannot vote. Start "
-        + "\(it), or see 'cyclades recover --help' if the data is lost"
+        + "\(it), or \(advice.recover) if the data is lost"
     case .election: "the election of a leader\(place)"
-    case .unreachable: "\(nodes), which \(isDown) unreachable. Start or drain \(it), or add a node"
+    case .unreachable:
+      "\(nodes), which \(isDown) unreachable. Start or \(advice.drain) \(it), or add a node"
     case .capacity:
-      "another node to take the replicas of \(nodes). Add one, or cancel with 'cyclades nodes up'"
+      "another node to take the replicas of \(nodes). Add one, or \(advice.cancelDrain)"
     case .catchUp: "\(nodes) to catch up"
     case .turn: "the leader's next step; a node copies two shards at a time"
     }

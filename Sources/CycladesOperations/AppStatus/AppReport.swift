@@ -1,0 +1,90 @@
+package import CycladesReplication
+import CycladesState
+import CycladesSupport
+
+/// The result of a survey of an app's cluster, and the answer of `NodeService.status`.
+package struct AppReport: Codable, Sendable {
+  package let status: AppStatus
+  /// The same nodes and groups as the server would report them, for the rules that both share.
+  package let groups: StatusReport
+
+  static let codec = StateCodec<AppReport>.codable()
+
+  /// - Parameter samples: By node, for those that have answered.
+  init(_ view: LocalView, _ samples: [UInt32: AppSample]) {
+    let survey = ClusterSurvey(view, samples)
+    var groups = survey.corrected
+    // A leader may not have noticed yet.
+    for index in groups.shards.indices where survey.spareVotes(groups.shards[index]) < 0 {
+      groups.shards[index].leader = nil
+    }
+    if let map = survey.best[groups.mapGroup]?.view {
+      groups.mapVoters = map.members
+      groups.mapLearners = map.learners
+    }
+    self.groups = groups
+
+    func sample(of shard: UInt32) -> AppSample? { survey.best[shard].flatMap { samples[$0.node] } }
+    let lags = survey.groupLags
+    let shards = groups.shards.map {
+      AppStatus.Shard(
+        id: $0.id, leader: $0.leader, members: $0.members.sorted(), learners: $0.learners ?? [],
+        planned: ($0.planned ?? $0.members).sorted(), commit: survey.best[$0.id]?.view.commit ?? 0,
+        lag: lags[$0.id] ?? 0, appVersion: sample(of: $0.id)?.appVersions[$0.id])
+    }
+    let nodes = groups.nodes.map { node in
+      var figures = samples[node.id]?.figures
+      figures?.lag = survey.lag(of: node.id)
+      return AppStatus.Node(
+        id: node.id, address: node.peerAddress, zone: node.zone ?? "",
+        weight: Double(node.weight) / 100,
+        state: survey.state(of: node), appVersion: view.declaredVersions[node.id], figures: figures)
+    }
+    let actors = samples[groups.node]?.actors.map { own in
+      AppStatus.Actors(
+        merging: shards.reduce(into: [:]) {
+          $0[$1.id] = sample(of: $1.id)?.actors?[$1.id] ?? own[$1.id]
+        })
+    }
+    let appVersion = shards.compactMap(\.appVersion).min()
+    let waits = view.waits(in: groups, appVersion: appVersion)
+    let problems = survey.problems(figures: samples, waits: waits, time: view.time).map {
+      AppStatus.Problem(severity: $0.severity.rawValue, text: $0.text)
+    }
+    status = AppStatus(
+      cluster: groups.cluster, node: groups.node, appVersion: appVersion, nodes: nodes,
+      shards: shards,
+      waits: waits, problems: problems + (actors?.problems ?? []), actors: actors)
+  }
+}
+
+extension ClusterSurvey {
+  init(_ view: LocalView, _ samples: [UInt32: AppSample]) {
+    var report = view.report
+    for index in report.nodes.indices {
+      report.nodes[index].isDiskFull = samples[report.nodes[index].id]?.figures.isDiskFull
+    }
+    self.init(report, replicas: samples.mapValues(\.replicas), older: view.older)
+  }
+}
+
+extension AppSample: NodeHealth {
+  var usedBytes: Int { figures.residentBytes }
+  /// The limit of actors applies to shards, not to nodes.
+  var limitBytes: Int? { nil }
+  var divergences: Int { figures.divergences }
+  var certificateExpiry: Int? { figures.certificateExpiry }
+}
+
+extension ClientLink {
+  /// Has the connected node survey its cluster.
+  package func report() async throws(ReplicationError) -> AppReport {
+    let bytes = try await ask(.status, [])
+    do {
+      return try AppReport.codec.decodeKnownFields(bytes)
+    } catch {
+      throw ReplicationError(
+        .incompatibleVersion, "cannot decode the node's status: \(error). Upgrade this client")
+    }
+  }
+}

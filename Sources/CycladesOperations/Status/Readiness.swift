@@ -1,0 +1,23 @@
+import Synchronization
+
+/// Decides whether a node should get clients, and whether a rolling restart may proceed.
+package final class Readiness: Sendable {
+  /// Checked only until it holds. While shards move, all nodes may be learners of some at once,
+  /// and must not all lose their clients for that.
+  private let hasVoted = Atomic(false)
+
+  package init() {}
+
+  /// Whether `obstacle` still needs the result of `ClusterSurvey.isVoting`.
+  package var needsSurvey: Bool { !hasVoted.load(ordering: .relaxed) }
+
+  package func record(isVoting: Bool) {
+    if isVoting { hasVoted.store(true, ordering: .relaxed) }
+  }
+
+  /// Why the node is not ready; `nil` if it is.
+  package func obstacle(hasQuorum: Bool) -> String? {
+    guard hasQuorum else { return "no quorum" }
+    return needsSurvey ? "the node is catching up, and does not vote in all its shards yet" : nil
+  }
+}

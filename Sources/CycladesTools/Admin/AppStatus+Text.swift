@@ -1,0 +1,120 @@
+import CycladesStatus
+import FoundationEssentials
+
+extension AppReport {
+  /// Like `StatusReport.health`. A node that is silent or not ready also degrades the cluster.
+  func health(ofAllNodes: Bool) throws -> String {
+    let line = try groups.health(ofAllNodes: ofAllNodes)
+    let unready = status.nodes.filter { $0.state == "silent" || $0.figures?.isReady == false }
+    if unready.isEmpty { return line }
+    let text = line + "; not ready: node " + unready.map { String($0.id) }.joined(separator: ", ")
+    if ofAllNodes { throw CommandFailure(text) }
+    return text
+  }
+}
+
+extension AppStatus {
+  func jsonLine() throws -> String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    return String(decoding: try encoder.encode(self), as: UTF8.self).escapingControls
+  }
+
+  /// The tables that `cyclades status --app` prints.
+  var text: String {
+    let led = shards.count { $0.leader != nil }
+    let head =
+      "app \(cluster.escapingControls): \(nodes.count) nodes, \(led) of \(shards.count) shards led"
+      + (appVersion.map { "; app version \($0)" } ?? "")
+    // The blocked waits are among the problems.
+    let remarks =
+      problems.map { "\($0.severity): \($0.text)" } + waits.filter { !$0.isBlocked }.map(\.text)
+    let sections = [[head], nodeTable, shardTable] + (actors?.sections ?? []) + [remarks]
+    return sections.filter { !$0.isEmpty }.joined(separator: [""]).joined(separator: "\n")
+  }
+
+  private var nodeTable: [String] {
+    let headings = [
+      "NODE", "STATE", "READY", "PEER", "ZONE", "VERSION", "LEADS", "LAG", "MEMORY", "LOG",
+      "UPTIME",
+    ]
+    return table(headings, numeric: Set(5...10), nodes) { node in
+      let own = node.figures
+      let cells: [String?] = [
+        "\(node.id)", node.state, own.map { $0.isReady ? "yes" : "no" }, node.address,
+        node.zone.isEmpty ? nil : node.zone, node.appVersion?.description,
+        shards.count { $0.leader == node.id }.description, own?.lag.description,
+        own?.residentBytes.megabytes, own?.logBytes.megabytes, own.map { "\($0.uptimeSeconds) s" },
+      ]
+      return cells.map { $0 ?? "-" }
+    }
+  }
+
+  private var shardTable: [String] {
+    table(["SHARD", "LEADER", "MEMBERS", "COMMIT", "LAG"], numeric: [0, 3, 4], shards) {
+      [
+        "\($0.id)", $0.leader?.description ?? "none", memberList($0.members, learners: $0.learners),
+        "\($0.commit)", "\($0.lag)",
+      ]
+    }
+  }
+}
+
+extension AppStatus.Actors {
+  fileprivate var sections: [[String]] {
+    let limit = storedBytesMax.map { " of \($0.megabytes)" } ?? ""
+    let summary =
+      "\(storedBytes.megabytes)\(limit) stored; messages: \(waitingMessages.grouped) waiting, "
+      + "\(outgoingMessages.grouped) outgoing, \(setAsideCount.grouped) set aside"
+    let types = table(["TYPE", "ACTORS"], numeric: [1], countByType.sorted { $0.key < $1.key }) {
+      [$0.key, $0.value.grouped]
+    }
+    let setAside = table(["SET ASIDE", "ACTOR", "METHOD", "REASON"], numeric: [], setAside) {
+      [$0.id, name($0.type, $0.key), $0.method, $0.reason]
+    }
+    return [
+      [summary], types, lines("DEEPEST", deepestMailboxes), lines("OLDEST", oldestMailboxes),
+      setAside,
+    ]
+  }
+
+  private func lines(_ order: String, _ mailboxes: [AppStatus.Mailbox]) -> [String] {
+    table(["\(order) MAILBOXES", "DEPTH", "AGE", "METHOD"], numeric: [1, 2], mailboxes) {
+      let age = $0.ageMilliseconds.map { "\(decimal(Double($0) / 1000, places: 1)) s" }
+      return [
+        name($0.type, $0.key), $0.depth.grouped, age ?? "-",
+        $0.method + ($0.isFailing ? ", failing" : ""),
+      ]
+    }
+  }
+
+  private func name(_ type: String, _ key: String) -> String {
+    "\(type)(\(String(key.prefix(64)).debugDescription)\(key.count > 64 ? "..." : ""))"
+  }
+}
+
+/// No lines without rows.
+private func table<Row>(
+  _ headings: [String], numeric: Set<Int>, _ rows: [Row], _ cells: (Row) -> [String]
+) -> [String] {
+  var table = TextTable(headings, numeric: numeric)
+  for row in rows { table.append(cells(row).map(\.escapingControls)) }
+  return rows.isEmpty ? [] : table.lines
+}
+
+extension Int {
+  fileprivate var megabytes: String { "\(decimal(Double(self) / 1_048_576, places: 1)) MB" }
+}
+
+extension String {
+  /// With JSON's escapes for the characters that could command a terminal or reorder its line.
+  fileprivate var escapingControls: String {
+    unicodeScalars.map { scalar in
+      switch scalar.properties.generalCategory {
+      case .control, .format, .lineSeparator, .paragraphSeparator:
+        scalar.utf16.map { "\\u\(String(0x10000 + Int($0), radix: 16).dropFirst())" }.joined()
+      default: String(scalar)
+      }
+    }.joined()
+  }
+}
