@@ -15,6 +15,16 @@
  * @typedef {{kind: "mapreduce", node: number, leader?: number, problems: Problem[], workers: string[],
  *   jobs: {id: string, name: string, state: string, maps: number, mapsDone: number, parts: number, partsDone: number}[],
  *   tasks: {job: string, task: string, attempt: number, worker: string, milliseconds: number}[]}} Jobs
+ * @typedef {{type: string, key: string, depth: number, ageMilliseconds?: number, method: string, isFailing: boolean}} Mailbox
+ * @typedef {{countByType: Record<string, number>, storedBytes: number, waitingMessages: number, outgoingMessages: number,
+ *   setAsideCount: number, deepestMailboxes: Mailbox[], oldestMailboxes: Mailbox[],
+ *   setAside: {id: string, type: string, key: string, method: string, reason: string}[]}} Actors
+ * @typedef {{isReady: boolean, lag: number, storedBytes?: number, storedBytesMax?: number, residentBytes: number,
+ *   logBytes: number, uptimeSeconds: number}} AppFigures
+ * @typedef {{kind: undefined, cluster: string, node: number, appVersion?: number, problems: Problem[], waits: Wait[],
+ *   nodes: {id: number, address: string, zone: string, state: string, appVersion?: number, figures?: AppFigures}[],
+ *   shards: {id: number, leader?: number, members: number[], learners: number[], planned: number[], commit: number,
+ *     lag: number}[], actors?: Actors}} App
  * @typedef {{time: number, rates: Map<number, number>, rate: number, median: number, p99: number}} Point
  * @typedef {Node | string | number} Content
  * @typedef {Record<string, string | number>} Attributes
@@ -185,7 +195,7 @@ let pointedAt = 0;
 /** @type {(turn: number, radius: number) => number[]} */
 const polar = (turn, radius) => [radius * Math.sin(2 * Math.PI * turn), -radius * Math.cos(2 * Math.PI * turn)];
 
-/** @param {Shard} shard */
+/** @param {Pick<Shard, "members" | "planned" | "learners">} shard */
 const moveOf = ({ members, planned, learners }) => ({
   from: members.filter((node) => !planned.includes(node)),
   to: planned.filter((node) => !members.includes(node) || learners.includes(node)),
@@ -328,7 +338,62 @@ function showJobs({ node, leader, jobs, tasks, workers }) {
   ]), none);
 }
 
-/** @returns {Promise<Store | Jobs>} */
+/** @param {Actors} actors */
+function showActors({ countByType, deepestMailboxes, oldestMailboxes, setAside }) {
+  showTable("types", ["Type", "#Stored"], Object.entries(countByType).map(([type, number]) => [type, count(number)]));
+  for (const [id, mailboxes] of Object.entries({ deepest: deepestMailboxes, oldest: oldestMailboxes })) {
+    showTable(id, ["Type", "Key", "#Depth", "#Age", "Method"], mailboxes.map((box) => [
+      box.type, html("code", {}, box.key), count(box.depth), duration((box.ageMilliseconds ?? NaN) / 1000),
+      box.isFailing ? html("span", { class: "failed" }, `${box.method} fails`) : box.method,
+    ]));
+  }
+  showTable("set-aside", ["ID", "Type", "Key", "Method", "Reason"], setAside.map(({ id, type, key, method, reason }) => [
+    id, type, html("code", {}, key), method, html("code", {}, reason),
+  ]));
+}
+
+/** @param {AppFigures} figures */
+const storedOf = ({ storedBytes: value = NaN, storedBytesMax: max }) =>
+  max ? html("span", {}, html("progress", { value: value || 0, max }), `${bytes(value)} of ${bytes(max)}`) : bytes(value);
+
+/** @param {App} status */
+function showApp({ cluster, node, appVersion, nodes, shards, waits, actors }) {
+  byID("subject").textContent = `app ${cluster} · seen from node ${node} · app version ${count(appVersion)}`;
+  showTotals({
+    "Nodes up": `${nodes.filter(({ state }) => state !== "down").length} of ${nodes.length}`,
+    "Shards with a leader": `${shards.filter(({ leader }) => leader).length} of ${shards.length}`,
+    ...(actors && {
+      Actors: count(sum(Object.values(actors.countByType))),
+      Stored: bytes(actors.storedBytes),
+      "Waiting messages": count(actors.waitingMessages),
+      "Outgoing messages": count(actors.outgoingMessages),
+      "Set aside": count(actors.setAsideCount),
+    }),
+  });
+  showTable(
+    "app-nodes",
+    ["Node", "State", "Address", "Zone", "#Version", "#Leads", "#Holds", "Ready", "#Lag", "#Stored", "#Memory", "#Log", "#Uptime"],
+    nodes.map(({ id, state, address, zone, appVersion: version, figures: own }) => [
+      badge(id), stateOf(state), address, zone || "–", count(version),
+      shards.filter(({ leader }) => leader === id).length,
+      shards.filter(({ members }) => members.includes(id)).length,
+      ...(own
+        ? [own.isReady ? "yes" : "no", count(own.lag), storedOf(own), bytes(own.residentBytes), bytes(own.logBytes),
+          duration(own.uptimeSeconds || 1)]
+        : Array(6).fill("–")),
+    ]),
+  );
+  byID("app-waiting").hidden = waits.length === 0;
+  show("app-waits", waits.map(({ text }) => html("p", {}, text)));
+  byID("actors").hidden = !actors;
+  if (actors) showActors(actors);
+  showTable("app-shards", ["Shard", "Leader", "Replicas", "Moving to", "#Commit", "#Lag"], shards.map((shard) => [
+    shard.id, shard.leader ? badge(shard.leader) : "none", badges(shard.members), badges(moveOf(shard).to),
+    count(shard.commit), count(shard.lag),
+  ]));
+}
+
+/** @returns {Promise<Store | Jobs | App>} */
 async function fetchStatus() {
   const request = new AbortController();
   setTimeout(() => request.abort(), 5000);
@@ -343,10 +408,11 @@ async function refresh() {
   const began = performance.now();
   try {
     const status = await fetchStatus();
-    byID(status.kind).hidden = false;
+    byID(status.kind || "app").hidden = false;
     showProblems(status.problems.length ? status.problems : [{ severity: "good", text: "The cluster is healthy." }]);
     if (status.kind === "store") showStore(status);
-    else showJobs(status);
+    else if (status.kind === "mapreduce") showJobs(status);
+    else showApp(status);
     document.body.className = "";
   } catch (error) {
     showProblems([{ severity: "critical", text: `These figures are out of date: ${/** @type {Error} */ (error).message}.` }]);

@@ -8,7 +8,8 @@ package import CycladesTransport
 package protocol MonitoredActors: Sendable {
   /// The figures of the shards that the node holds.
   func shards() async -> [UInt32: AppStatus.Actors]
-  func addMetrics(to set: inout MetricSet) async
+  /// - Parameter shards: The result of `shards()`.
+  func addMetrics(of shards: [UInt32: AppStatus.Actors], to set: inout MetricSet) async
 }
 
 /// The status, readiness and metrics of an app's node, from before its start until it has stopped.
@@ -27,6 +28,7 @@ package final class AppMonitor: Sendable {
     var pulse = Pulse()
     var reactors: [any MonitoredReactor] = []
     var actors: (any MonitoredActors)?
+    var storedBytes: Int?
     var poller: Task<Void, Never>?
     /// The survey that has yet to begin, and the last one that was queued.
     var nextReport, lastReport: Task<AppReport?, Never>?
@@ -34,6 +36,7 @@ package final class AppMonitor: Sendable {
   }
 
   private let names: [NodeID: String]
+  private let storedBytesMax: Int?
   private let startedAt = ContinuousClock.now
   private let state = Lock(State())
   private let readiness = Readiness()
@@ -43,7 +46,10 @@ package final class AppMonitor: Sendable {
   private static let busyDelay = Duration.seconds(3)
 
   /// - Parameter names: The configured addresses of the nodes.
-  package init(names: [NodeID: String]) { self.names = names }
+  package init(names: [NodeID: String], storedBytesMax: Int?) {
+    self.names = names
+    self.storedBytesMax = storedBytesMax
+  }
 
   // MARK: Lifecycle
 
@@ -61,7 +67,7 @@ package final class AppMonitor: Sendable {
   /// Begins to watch reactors that have recovered their logs. Their owner must call `close`.
   package func attach(_ reactors: [any MonitoredReactor]) async {
     state.withLock {
-      $0.reactors = reactors
+      if !$0.isStopping { $0.reactors = reactors }
       $0.pulse = Pulse()
     }
     for reactor in reactors {
@@ -76,6 +82,8 @@ package final class AppMonitor: Sendable {
   package func attach(actors: any MonitoredActors) {
     state.withLock { if !$0.isStopping { $0.actors = actors } }
   }
+
+  package func note(storedBytes: Int) { state.withLock { $0.storedBytes = storedBytes } }
 
   package func register(in services: NodeServices) {
     services.register(.status) { [self] _ throws(ReplicationError) in
@@ -128,7 +136,7 @@ package final class AppMonitor: Sendable {
   private func poll() async {
     // Short at first, so that a node is ready soon after its election.
     var interval = Duration.milliseconds(2)
-    while let pulse = await takePulse() {
+    while !reactors.isEmpty, let pulse = await takePulse() {
       if pulse.isMember, pulse.hasQuorum, readiness.needsSurvey {
         _ = await survey(withActors: false)
       }
@@ -196,8 +204,11 @@ package final class AppMonitor: Sendable {
     let uptime = startedAt.duration(to: .now).components.seconds
     var sample = view.sample(isReady: isReady, uptimeSeconds: Int(uptime))
     if withActors, let actors = state.withLock({ $0.actors }) {
-      sample.actors = AppStatus.Actors.pruned(await actors.shards())
+      sample.actors = await actors.shards()
     }
+    sample.figures.storedBytes =
+      sample.actors?.values.reduce(0) { $0 + $1.storedBytes } ?? state.withLock { $0.storedBytes }
+    sample.figures.storedBytesMax = storedBytesMax
     return sample
   }
 
@@ -209,7 +220,7 @@ package final class AppMonitor: Sendable {
       hosts.append(host)
     }
     guard let view = await localView() else { return nil }
-    let sample = await sample(view, withActors: false)
+    let sample = await sample(view, withActors: true)
     let appVersion = sample.appVersions.values.min()
     let waits = view.waits(in: view.report, appVersion: appVersion)
     var set = MetricSet(hosts)
@@ -222,8 +233,14 @@ package final class AppMonitor: Sendable {
     }
     set.gauge("app_waits", "Joins, moves and upgrades that wait.", waits.count)
     set.gauge("app_waits_blocked", "Waits that make no progress.", waits.count(where: \.isBlocked))
+    if let bytes = sample.figures.storedBytes {
+      set.gauge("memory_used_bytes", "The size of the replicas' states.", bytes)
+    }
+    if let storedBytesMax {
+      set.gauge("memory_limit_bytes", "The limit on that size.", storedBytesMax)
+    }
     set.addProcessUsage()
-    await state.withLock { $0.actors }?.addMetrics(to: &set)
+    await state.withLock { $0.actors }?.addMetrics(of: sample.actors ?? [:], to: &set)
     return set
   }
 }

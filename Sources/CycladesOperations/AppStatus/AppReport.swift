@@ -69,9 +69,8 @@ extension ClusterSurvey {
 }
 
 extension AppSample: NodeHealth {
-  var usedBytes: Int { figures.residentBytes }
-  /// The limit of actors applies to shards, not to nodes.
-  var limitBytes: Int? { nil }
+  var usedBytes: Int { figures.storedBytes ?? 0 }
+  var limitBytes: Int? { figures.storedBytesMax }
   var divergences: Int { figures.divergences }
   var certificateExpiry: Int? { figures.certificateExpiry }
 }

@@ -3,12 +3,8 @@ extension AppStatus {
   public struct Actors: Codable, Sendable, Equatable {
     /// By type name, the actors with a stored state.
     public package(set) var countByType: [String: Int] = [:]
-    /// The bytes that count against the memory limit.
+    /// The size of one replica of their states, timers and idempotency keys.
     public package(set) var storedBytes = 0
-    /// The memory limit; `nil` if there is none.
-    public package(set) var storedBytesMax: Int?
-    /// The shards that use over 90 % of their share of that limit.
-    public package(set) var nearlyFullShards: [UInt32] = []
     /// The mailboxes that are not empty.
     public package(set) var mailboxCount = 0
     /// The messages in them, including those of timers that have fired.
@@ -89,8 +85,6 @@ extension AppStatus.Actors {
     for part in parts {
       countByType.merge(part.countByType, uniquingKeysWith: +)
       storedBytes += part.storedBytes
-      storedBytesMax = storedBytesMax ?? part.storedBytesMax
-      nearlyFullShards += part.nearlyFullShards
       mailboxCount += part.mailboxCount
       waitingMessages += part.waitingMessages
       outgoingMessages += part.outgoingMessages
@@ -119,11 +113,6 @@ extension AppStatus.Actors {
 
   var problems: [AppStatus.Problem] {
     var texts: [String] = []
-    if !nearlyFullShards.isEmpty {
-      texts.append(
-        "Over 90 % of the memory limit is used in \(named("shard", nearlyFullShards)). Delete "
-          + "actors, or raise `storedBytesMax`.")
-    }
     if oldestMailboxes.contains(where: { $0.ageMilliseconds ?? 0 > Self.stuckMilliseconds }) {
       texts.append(
         "A message has waited for over a minute. Look for a method that fails or is slow.")

@@ -29,6 +29,10 @@ public struct AppStatus: Codable, Sendable, Equatable {
     public internal(set) var isReady: Bool
     /// The most log entries by which one of its replicas trails its leader.
     public internal(set) var lag = 0
+    /// The size of its replicas' states. A `Replicated` or `Sharded` measures it only with a limit.
+    public internal(set) var storedBytes: Int?
+    /// Its limit on that size; `nil` if it has none.
+    public internal(set) var storedBytesMax: Int?
     /// Seconds since it started.
     public let uptimeSeconds: Int
     /// The resident set size of its process.

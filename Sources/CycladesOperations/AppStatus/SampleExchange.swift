@@ -59,7 +59,8 @@ final class SampleExchange: Sendable {
   ) async {
     switch try? Self.codec.decodeKnownFields(Array(bytes.dropFirst())) {
     case .request(let id, let withActors):
-      guard let sample = await source(withActors) else { return }
+      guard var sample = await source(withActors) else { return }
+      sample.actors = sample.actors.map(AppStatus.Actors.pruned)
       await send(.response(id: id, sample: sample), to: [peer.rawValue], on: reactor)
     case .response(let id, let sample): surveys.withLock { $0[id] }?.yield((peer.rawValue, sample))
     case nil: break

@@ -210,6 +210,7 @@ private struct WaitFinder {
     case .capacity:
       "another node to take the replicas of \(nodes). Add one, or \(advice.cancelDrain)"
     case .catchUp: "\(nodes) to catch up"
+    case .release: "\(nodes) to be upgraded"
     case .turn: "the leader's next step; a node copies two shards at a time"
     }
   }

@@ -35,16 +35,17 @@ extension AppStatus {
 
   private var nodeTable: [String] {
     let headings = [
-      "NODE", "STATE", "READY", "PEER", "ZONE", "VERSION", "LEADS", "LAG", "MEMORY", "LOG",
+      "NODE", "STATE", "READY", "PEER", "ZONE", "VERSION", "LEADS", "LAG", "STORED", "LIMIT", "LOG",
       "UPTIME",
     ]
-    return table(headings, numeric: Set(5...10), nodes) { node in
+    return table(headings, numeric: Set(5...11), nodes) { node in
       let own = node.figures
       let cells: [String?] = [
         "\(node.id)", node.state, own.map { $0.isReady ? "yes" : "no" }, node.address,
         node.zone.isEmpty ? nil : node.zone, node.appVersion?.description,
         shards.count { $0.leader == node.id }.description, own?.lag.description,
-        own?.residentBytes.megabytes, own?.logBytes.megabytes, own.map { "\($0.uptimeSeconds) s" },
+        own?.storedBytes?.megabytes, own?.storedBytesMax?.megabytes,
+        own?.logBytes.megabytes, own.map { "\($0.uptimeSeconds) s" },
       ]
       return cells.map { $0 ?? "-" }
     }
@@ -62,9 +63,8 @@ extension AppStatus {
 
 extension AppStatus.Actors {
   fileprivate var sections: [[String]] {
-    let limit = storedBytesMax.map { " of \($0.megabytes)" } ?? ""
     let summary =
-      "\(storedBytes.megabytes)\(limit) stored; messages: \(waitingMessages.grouped) waiting, "
+      "\(storedBytes.megabytes) stored; messages: \(waitingMessages.grouped) waiting, "
       + "\(outgoingMessages.grouped) outgoing, \(setAsideCount.grouped) set aside"
     let types = table(["TYPE", "ACTORS"], numeric: [1], countByType.sorted { $0.key < $1.key }) {
       [$0.key, $0.value.grouped]

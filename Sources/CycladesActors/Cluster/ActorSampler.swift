@@ -1,0 +1,110 @@
+import CycladesOperations
+import CycladesReplicated
+import CycladesState
+import CycladesTransport
+import DequeModule
+import HashTreeCollections
+
+/// Takes the figures of a node's actors. Its reactors only copy counts.
+struct ActorSampler: MonitoredActors {
+  private let runtimes: [RuntimeHandle]
+  private let typeNames: [String]
+  private let scanner: MailboxScanner
+
+  init(_ cluster: ActorCluster) {
+    runtimes = cluster.runtimes
+    typeNames = cluster.types.all.map(\.name)
+    scanner = MailboxScanner(runtimes)
+  }
+
+  func shards() async -> [UInt32: AppStatus.Actors] {
+    var shards: [UInt32: AppStatus.Actors] = [:]
+    var time: UInt64 = 0
+    for runtime in runtimes {
+      guard let part = await runtime.call({ (shards: $0.shardFigures, time: $0.time) }) else {
+        return [:]
+      }
+      shards.merge(part.shards) { $1 }
+      time = part.time
+    }
+    let backlogged = shards.filter { $1.mailboxCount > 0 }.map(\.key)
+    let scans = await scanner.scans(of: backlogged)
+    for shard in backlogged { (scans[shard] ?? MailboxScan()).complete(&shards[shard]!, at: time) }
+    return shards
+  }
+
+  /// Adds nothing if the node has stopped. Keys are never labels, because each would be a time series.
+  func addMetrics(of shards: [UInt32: AppStatus.Actors], to set: inout MetricSet) async {
+    var all: [ActorCounts] = []
+    var ledShards: [UInt32: AppStatus.Actors] = [:]
+    for runtime in runtimes {
+      let part = await runtime.call { runtime in
+        (
+          counts: runtime.currentCounts,
+          led: runtime.shards.filter { runtime.access.term(of: $0) != nil }
+        )
+      }
+      guard let part else { return }
+      all.append(part.counts)
+      for shard in part.led { ledShards[shard] = shards[shard] }
+    }
+    func sum(_ count: (ActorCounts) -> Int) -> Int { all.reduce(0) { $0 + count($1) } }
+    set.counter("actor_calls_total", "Calls that ran on this node.", sum(\.calls))
+    set.counter("actor_messages_total", "Runs of messages and timers.", sum(\.messages))
+    set.counter("actor_failures_total", "Runs whose changes were discarded.", sum(\.failures))
+    set.counter("actor_commits_total", "Commits that were proposed.", sum(\.commits))
+    set.counter("actor_activations_total", "States that were loaded.", sum(\.activations))
+    set.counter("actor_retries_total", "Calls that this node sent again.", sum(\.retries))
+    set.gauge("actors_active", "Actors in memory on this node.", sum(\.active))
+    set.gauge("actors_stored", "Actors with a state in the shards that it leads.", sum(\.stored))
+    set.gauge("actor_messages_set_aside", "Set-aside messages in those shards.", sum(\.setAside))
+    let led = AppStatus.Actors(merging: ledShards)
+    for type in Set(typeNames).union(led.countByType.keys).sorted() {
+      set.gauge(
+        "actors_by_type", "Actors with a state in the led shards.", led.countByType[type] ?? 0,
+        [("type", type)])
+    }
+    set.gauge("actor_mailboxes", "Mailboxes with messages in the led shards.", led.mailboxCount)
+    set.gauge("actor_messages_waiting", "Messages in those mailboxes.", led.waitingMessages)
+    set.gauge(
+      "actor_messages_outgoing", "Messages in the outboxes of the led shards.", led.outgoingMessages
+    )
+    set.gauge(
+      "actor_mailbox_depth_max", "The most messages in one mailbox.",
+      led.deepestMailboxes.first?.depth ?? 0)
+    set.gauge(
+      "actor_oldest_message_age_seconds", "How long the oldest message in a mailbox has waited.",
+      (led.oldestMailboxes.compactMap(\.ageMilliseconds).first ?? 0) / 1000)
+  }
+}
+
+extension ActorRuntime {
+  fileprivate var shards: StrideTo<UInt32> {
+    stride(from: UInt32(index), to: UInt32(options.shards), by: max(1, siblings.count))
+  }
+
+  /// The present, on the scale of log time.
+  fileprivate var time: UInt64 { (access as? MemoryShard)?.time ?? reactor.wallClockMilliseconds }
+
+  fileprivate var shardFigures: [UInt32: AppStatus.Actors] {
+    shards.reduce(into: [:]) { all, shard in
+      guard let machine = access.machine(of: shard) else { return }
+      let state = machine.state
+      var figures = AppStatus.Actors()
+      figures.countByType = state.states.countByType
+      figures.storedBytes = machine.storedByteCount
+      figures.mailboxCount = state.mailboxes.count
+      if let held = state.held {
+        figures.outgoingMessages = held.outbox.queues.values.reduce(0) { $0 + $1.messages.count }
+        figures.setAsideCount = held.setAside.entries.count
+        figures.setAside = held.setAside.entries.prefix(AppStatus.Actors.rowsMax).map {
+          AppStatus.SetAsideMessage(
+            id: EventPosition(shard: Int(shard), index: $0.number).description,
+            type: $0.envelope.actor.type, key: $0.envelope.actor.key,
+            method: $0.envelope.invocation.method, reason: $0.reason)
+        }
+      }
+      all[shard] = figures
+    }
+  }
+}

@@ -1,0 +1,34 @@
+#if HTTP
+  import CycladesMonitor
+  import CycladesOperations
+  import CycladesTransport
+
+  /// The HTTP port of an app's node. Its probes need no task, because a start may block all threads
+  /// of the cooperative pool.
+  struct AppPort: Monitor {
+    private let node: AppMonitor
+    private let metricSampler: Sampler<MetricSet>
+    private let statusSampler: Sampler<AppStatus>
+
+    init(_ node: AppMonitor) {
+      self.node = node
+      metricSampler = Sampler { await node.metrics() }
+      statusSampler = Sampler { try? await node.report().status }
+    }
+
+    var delay: Duration { node.delay }
+
+    func checkReady() throws(HTTPResponse) {
+      if let obstacle = node.obstacle { throw HTTPResponse(503, obstacle) }
+    }
+
+    /// An app has no users. Its operators are authenticated by their certificates.
+    func permissions(of request: HTTPRequest) -> (String) -> Bool { { _ in true } }
+
+    func metrics() throws(HTTPResponse) -> MetricSet { try metricSampler.value() }
+
+    func status(allows: (String) -> Bool) throws(HTTPResponse) -> HTTPResponse {
+      HTTPResponse(json: try statusSampler.value())
+    }
+  }
+#endif
