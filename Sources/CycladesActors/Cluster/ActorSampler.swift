@@ -7,11 +7,13 @@ import HashTreeCollections
 
 /// Takes the figures of a node's actors. Its reactors only copy counts.
 struct ActorSampler: MonitoredActors {
+  let storedBytesMax: Int?
   private let runtimes: [RuntimeHandle]
   private let typeNames: [String]
   private let scanner: MailboxScanner
 
   init(_ cluster: ActorCluster) {
+    storedBytesMax = cluster.options.storedBytesMax
     runtimes = cluster.runtimes
     typeNames = cluster.types.all.map(\.name)
     scanner = MailboxScanner(runtimes)

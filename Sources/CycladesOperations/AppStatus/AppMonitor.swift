@@ -6,6 +6,9 @@ package import CycladesTransport
 
 /// The actors of a node, for its monitor.
 package protocol MonitoredActors: Sendable {
+  /// The limit in the actors' options, which replaces that of the configuration.
+  var storedBytesMax: Int? { get }
+
   /// The figures of the shards that the node holds.
   func shards() async -> [UInt32: AppStatus.Actors]
   /// - Parameter shards: The result of `shards()`.
@@ -208,7 +211,7 @@ package final class AppMonitor: Sendable {
     }
     sample.figures.storedBytes =
       sample.actors?.values.reduce(0) { $0 + $1.storedBytes } ?? state.withLock { $0.storedBytes }
-    sample.figures.storedBytesMax = storedBytesMax
+    sample.figures.storedBytesMax = state.withLock { $0.actors }?.storedBytesMax ?? storedBytesMax
     return sample
   }
 
@@ -236,8 +239,8 @@ package final class AppMonitor: Sendable {
     if let bytes = sample.figures.storedBytes {
       set.gauge("memory_used_bytes", "The size of the replicas' states.", bytes)
     }
-    if let storedBytesMax {
-      set.gauge("memory_limit_bytes", "The limit on that size.", storedBytesMax)
+    if let limit = sample.figures.storedBytesMax {
+      set.gauge("memory_limit_bytes", "The limit on that size.", limit)
     }
     set.addProcessUsage()
     await state.withLock { $0.actors }?.addMetrics(of: sample.actors ?? [:], to: &set)
