@@ -21,3 +21,5 @@ builder:
         - CycladesSimulator
         - CycladesTesting
         - CycladesStatus
+        - CycladesOperations
+        - CycladesMonitor

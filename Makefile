@@ -417,9 +417,10 @@ installation: tools package ## Test the package and the HTTP port: the quick par
 	$(OPERATING) "$(CYCLADES_PYTHON)" -m unittest test_package test_http
 
 .PHONY: operating
-operating: package ## Test the package, the HTTP port, the page in Chromium, and the alerts in Prometheus.
+operating: package built-examples ## Test the package, the HTTP port, the page in Chromium, and the alerts in Prometheus.
 	@.ci/setup test_programs operating "$(TOOLS)/operating"
-	$(OPERATING) "$(TOOLS)/operating/bin/python3" -m unittest discover --start-directory Tests/Operating $(ARGS)
+	$(OPERATING) WORKER=$(EXAMPLES)/ActorWorker "$(TOOLS)/operating/bin/python3" -m unittest discover \
+	  --start-directory Tests/Operating $(ARGS)
 
 .PHONY: sharding
 sharding: tools build ## Test that backups, recovery, eviction and jobs see transactions across shards whole.

@@ -64,6 +64,7 @@ let syntax = [
   Target.Dependency.product(name: $0, package: "swift-syntax", condition: .when(traits: ["Macros"]))
 }
 let macros = Target.Dependency.target(name: "CycladesMacros", condition: .when(traits: ["Macros"]))
+let monitor = Target.Dependency.target(name: "CycladesMonitor", condition: .when(traits: ["HTTP"]))
 let zlib = Target.Dependency.target(
   name: "CCycladesZlib", condition: .when(traits: ["Compression"]))
 let zstd = Target.Dependency.target(
@@ -86,6 +87,8 @@ let package = Package(
     .library(name: "CycladesStateMachine", targets: ["CycladesStateMachine"]),
     .library(name: "CycladesState", targets: ["CycladesState"]),
     .library(name: "CycladesReplication", targets: ["CycladesReplication"]),
+    .library(name: "CycladesOperations", targets: ["CycladesOperations"]),
+    .library(name: "CycladesMonitor", targets: ["CycladesMonitor"]),
     .library(name: "CycladesReplicated", targets: ["CycladesReplicated"]),
     .library(name: "CycladesActors", targets: ["CycladesActors"]),
     .library(name: "CycladesActorTesting", targets: ["CycladesActorTesting"]),
@@ -123,7 +126,7 @@ let package = Package(
         + "and libssl-dev."),
     .trait(
       name: "HTTP",
-      description: "The command serves metrics, probes and a page; needs libmicrohttpd-dev."),
+      description: "Nodes serve metrics, probes and a page; needs libmicrohttpd-dev."),
     .trait(
       name: "Metrics", description: "Exports reactors' and replicas' metrics to swift-metrics."),
     .trait(
@@ -231,13 +234,17 @@ let package = Package(
       "CycladesOperations",
       [
         "CycladesRing", "CycladesState", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", logging,
+        "CycladesReplication", "CycladesSupport", logging,
       ]),
+    .target(
+      name: "CycladesMonitor", dependencies: ["CycladesTransport", "CCycladesHTTP", logging],
+      resources: ["html", "css", "js"].map { .embedInCode("Page/page." + $0) },
+      swiftSettings: swiftSettings),
     library(
       "CycladesReplicated",
       [
         "CycladesStateMachine", "CycladesState", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", "CycladesOperations", "CycladesRing", logging, lifecycle,
+        "CycladesReplication", "CycladesOperations", "CycladesRing", monitor, logging, lifecycle,
       ]),
     library(
       "CycladesActors",
@@ -250,7 +257,8 @@ let package = Package(
     library(
       "CycladesActorTesting",
       [
-        "CycladesActors", "CycladesPaxos", "CycladesReplicated", "CycladesTesting",
+        "CycladesActors", "CycladesOperations", "CycladesPaxos", "CycladesReplicated",
+        "CycladesTesting",
         "CycladesTransport", logging,
       ]),
     library(
@@ -261,7 +269,10 @@ let package = Package(
       ]),
     library(
       "CycladesStatus",
-      ["CycladesStateMachine", "CycladesTransport", "CycladesStore", deque, logging]),
+      [
+        "CycladesStateMachine", "CycladesTransport", "CycladesOperations", "CycladesStore", deque,
+        logging,
+      ]),
     library(
       "CycladesServer",
       [
@@ -306,21 +317,21 @@ let package = Package(
         "CycladesMapReduce", "CycladesJobs",
       ]),
     // The subcommands that run no node of the store, which compile beside the server.
-    .target(
-      name: "CycladesTools",
-      dependencies: [
+    library(
+      "CycladesTools",
+      [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", "CycladesStatus", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
-        "CycladesSupport", "CCycladesHTTP", logging, deque, arguments,
-      ],
-      resources: ["html", "css", "js"].map { .embedInCode("Monitor/Page/page." + $0) },
-      swiftSettings: swiftSettings),
+        "CycladesSupport", "CycladesMonitor", "CycladesOperations", "CycladesState", logging, deque,
+        arguments,
+      ]),
     .executableTarget(
       name: "CycladesCommand",
       dependencies: [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
         "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesSimulator",
-        "CycladesJobs", "CycladesStatus", "CycladesSupport", "CycladesTools", logging, arguments,
+        "CycladesJobs", "CycladesStatus", "CycladesSupport", "CycladesTools", "CycladesMonitor",
+        logging, arguments,
       ],
       swiftSettings: swiftSettings),
 

@@ -25,7 +25,8 @@ func serveBacklog(_ configuration: ReplicatedConfiguration) async throws {
   options.methodTimeout = .seconds(3600)
   options.messageAttemptsMax = 1
   options.storedBytesMax = 1 << 20
-  let cluster = try await ActorCluster.start(configuration, actors: [Backlog.self], options: options)
+  let cluster = try await ActorCluster.start(
+    configuration, actors: [Backlog.self], options: options)
   while let line = await nextLine() {
     for (key, count) in try JSONDecoder().decode([String: Int].self, from: Data(line.utf8)) {
       try await cluster.actor(Backlog.self, "sender").fill(key, with: count)

@@ -3,6 +3,7 @@
 //   ActorWorker node ID FOLDER PORTS       moves money until its input has `rest`, `audit` or `leave`
 //   ActorWorker node - - -                 the same, configured by the environment
 //   ActorWorker faulty ID FOLDER PORTS     crashes as its input says; see Faulty.swift
+//   ActorWorker backlog - - -              fills mailboxes as its input says; see Backlog.swift
 //   ActorWorker source ID FOLDER PORTS     emits as many events as each line of its input says
 //   ActorWorker subscriber AFTER - PORTS   prints the events after a position
 import CycladesActors
@@ -133,6 +134,11 @@ if words[1] == "source" {
     try await source.takeSnapshot()
     report("emitted")
   }
+  exit(0)
+}
+
+if words[1] == "backlog" {
+  try await serveBacklog(configuration)
   exit(0)
 }
 

@@ -29,6 +29,8 @@ package final class MemoryLimit: Sendable {
     usage = Lock(Usage(byShard: Array(repeating: 0, count: shards)))
   }
 
+  var byteCount: Int { usage.withLock { $0.total } }
+
   /// The bytes that may still be added.
   package var room: Int {
     usage.withLock { $0.fullNodes.isEmpty ? max(0, bytesMax - $0.total) : 0 }

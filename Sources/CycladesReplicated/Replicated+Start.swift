@@ -28,7 +28,9 @@ extension Replicated {
     _ initial: State, _ configuration: ReplicatedConfiguration, runner: CommandRunner<State>
   ) async throws(ReplicationError) -> Replicated {
     try initial.checkInitial()
-    let (configuration, isNew) = try await configuration.findingCluster()
+    let (starting, monitor) = try await configuration.beginStart()
+    defer { monitor.endStart() }
+    let (configuration, isNew) = try await starting.findingCluster()
     try configuration.checkUnsharded()
     var resolved = try await configuration.resolved()
     // Handing leadership back to a preferred node would only interrupt `whileLeading`.
@@ -55,11 +57,15 @@ extension Replicated {
         link.events.setRemoval(now.isRemoved ? .removal : nil)
       }
       services.removeAll()
+      monitor.close()
       link.finish(replica.failure)
     }
     let replicated = Replicated(
-      backend: ReplicaBackend(node: configuration.node, replica: replica, relay: relay), link: link)
+      backend: ReplicaBackend(
+        node: configuration.node, replica: replica, monitor: monitor, relay: relay), link: link)
     await replicated.limitMemory(configuration)
+    await monitor.attach([replica])
+    monitor.register(in: services)
     replica.serveClients(ClientGateway.handler([replica.calls], replicated.coder, services))
     if isNew {
       await configuration.awaitAddition { try await replica.add(configuration.node, at: $0) }
@@ -90,6 +96,7 @@ extension TypedMachine: AppMachine {}
 struct ReplicaBackend: ReplicatedBackend {
   let node: NodeID
   let replica: Replica
+  let monitor: AppMonitor
   /// Passes leadership changes to the link, and ends once it has told it of the stop.
   let relay: Task<Void, Never>
 
@@ -97,11 +104,17 @@ struct ReplicaBackend: ReplicatedBackend {
   var executor: any TaskExecutor { replica.executor }
 
   func run() async throws(ReplicationError) {
-    try await replica.run()
-    await relay.value
+    await untilOver {
+      try? await replica.run()
+      await relay.value
+    } onStop: { [monitor] in
+      monitor.beginStop()
+    }
+    if let failure = replica.failure { throw failure }
   }
 
   func stop() async {
+    monitor.beginStop()
     await replica.stop()
     await relay.value
   }

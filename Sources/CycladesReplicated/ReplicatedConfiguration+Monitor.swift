@@ -1,6 +1,6 @@
-package import CycladesOperations
+public import CycladesOperations
 import CycladesReplication
-package import CycladesStateMachine
+public import CycladesStateMachine
 import CycladesTransport
 
 #if HTTP
@@ -12,7 +12,7 @@ extension ReplicatedConfiguration {
   /// HTTP port, so that `/livez` answers during a search, restore, replay or join.
   ///
   /// - Returns: The configuration for the rest of the start, in which nested starts find the monitor.
-  package func beginStart() async throws(ReplicationError) -> (Self, AppMonitor) {
+  @usableFromInline package func beginStart() async throws(ReplicationError) -> (Self, AppMonitor) {
     var starting = self
     let monitor = monitor ?? AppMonitor(names: peers, storedBytesMax: storedBytesMax)
     monitor.beginStart()

@@ -1,3 +1,4 @@
+import CycladesOperations
 public import CycladesPaxos
 package import CycladesReplication
 public import CycladesState
@@ -82,6 +83,8 @@ public struct ReplicatedConfiguration: Sendable {
   package var appVersion: Int?
   /// What `findCluster` has found for an empty data folder.
   var search: ClusterSearch.Verdict?
+  /// Set during a start; see `beginStart`.
+  var monitor: AppMonitor?
   /// Whether errors name variables instead of fields.
   var isFromEnvironment = false
 
@@ -131,13 +134,6 @@ public struct ReplicatedConfiguration: Sendable {
     for (peer, address) in peers.sorted(by: { $0.key < $1.key }) {
       try ReplicationError.check(address: address, field: "peers[\(peer)]")
     }
-    if let http { try ReplicationError.check(address: http, field: "http") }
-    #if !HTTP
-      try require(
-        http == nil,
-        "`http` needs the package trait HTTP: add `traits: [\"HTTP\"]` to the dependency on "
-          + "Cyclades, and install libmicrohttpd-dev")
-    #endif
     if let founders {
       try require(
         (1...Membership.limit).contains(founders.count) && Set(founders).count == founders.count
@@ -163,7 +159,7 @@ public struct ReplicatedConfiguration: Sendable {
   /// A larger command would not fit into the bytes that may be pending.
   private static let commandBytesLimit = HostLimits().requestBytesPendingMax
 
-  private static func resolve(
+  static func resolve(
     _ name: String, field: String
   ) async throws(ReplicationError) -> SocketAddress {
     switch await NameResolver.resolve(name) {

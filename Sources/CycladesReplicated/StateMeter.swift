@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesState
 
@@ -6,6 +7,7 @@ struct StateMeter<State: ReplicatedState>: Sendable {
   let limit: MemoryLimit
   private let coder: CommandCoder<State>
   private let shards: Int
+  private let monitor: AppMonitor?
 
   private static var intervalMin: Duration { .milliseconds(50) }
   /// Measuring takes at most a tenth of a core.
@@ -19,6 +21,7 @@ struct StateMeter<State: ReplicatedState>: Sendable {
     limit = MemoryLimit(bytesMax: bytesMax, node: configuration.node, shards: shards)
     self.coder = coder
     self.shards = shards
+    monitor = configuration.monitor
   }
 
   func enforce() { coder.refuseGrowth { limit.room > 0 ? nil : limit.refusal } }
@@ -43,6 +46,7 @@ struct StateMeter<State: ReplicatedState>: Sendable {
           }
         }
         enforce()
+        monitor?.note(storedBytes: limit.byteCount)
         first.continuation.finish()
         try await Task.sleep(for: max(Self.intervalMin, spent * Self.pauseFactor))
       }

@@ -25,7 +25,9 @@ struct StatusTests {
     let two = try await Replicated.start(Lines<Second>(), nodes[2])
     try await one.propose(String(repeating: "x", count: 950))
     try await wait { one.isReady && two.isReady }
-    try await wait { try await two.status().problems.contains { $0.text.hasPrefix("Node 1 uses over 90 %") } }
+    try await wait {
+      try await two.status().problems.contains { $0.text.hasPrefix("Node 1 uses over 90 %") }
+    }
     let status = try await two.status()
     #expect(status.appVersion == 1 && status.nodes.map(\.appVersion) == [1, 2])
     #expect(status.waits.map(\.text) == ["upgrade to app version 2: waiting for node 1 to run it"])
@@ -42,7 +44,8 @@ struct StatusTests {
 
   @Test func aShardedNodeIsReadyWhileItIsAMember() async throws {
     let nodes = try Nodes(2)
-    let one = try await Sharded.start(Lines<First>(), shards: 5, replicationFactor: 1, nodes[1, knowing: 1])
+    let one = try await Sharded.start(
+      Lines<First>(), shards: 5, replicationFactor: 1, nodes[1, knowing: 1])
     try await wait { one.isReady }
     var joining = nodes[2]
     joining.isJoining = true
@@ -82,7 +85,9 @@ struct StatusTests {
     let nodes = try Nodes(1)
     var configuration = nodes[1]
     func refusal(shards: Int) async -> String {
-      await failure { try await Sharded.start(Lines<First>(), shards: shards, configuration).stop() }?.message ?? ""
+      await failure {
+        try await Sharded.start(Lines<First>(), shards: shards, configuration).stop()
+      }?.message ?? ""
     }
     configuration.http = "7301"
     #expect(await refusal(shards: 1).contains("`http`"))

@@ -8,11 +8,14 @@ import CycladesState
 private struct RestoredShards {
   /// By shard; `nil` for those of other nodes.
   private var machines: [TypedMachine<ActorShard>?]
+  /// The log time of the backup, from which its messages count their age.
+  private let time: UInt64
 
   /// At time 0, a timer's delay is its deadline.
   private static let context = ApplyContext(group: 0, slot: 0, time: 0)
 
-  init(_ own: [Int], of count: Int, appVersion: Int) {
+  init(_ own: [Int], of count: Int, appVersion: Int, time: UInt64) {
+    self.time = time
     machines = (0..<count).map { shard in
       guard own.contains(shard) else { return nil }
       let machine = TypedMachine(ActorShard(), appVersion: appVersion)
@@ -34,7 +37,8 @@ private struct RestoredShards {
     case .waiting(let message, let failures, let crashes):
       self[message.key]?.amend {
         $0.enqueue(
-          message.envelope, timer: message.timer.map { ExactString($0) }, announces: false,
+          message.envelope, at: time, timer: message.timer.map { ExactString($0) },
+          announces: false,
           failures: failures, crashes: crashes)
       }
     case .timer(let message, let deadline):
@@ -72,7 +76,8 @@ extension AppRestore {
     self.init(from: path) { backup, folder, progress in
       try backup.check(isOfActors: true, appVersion: options.appVersion)
       let cut = backup.manifest.cut
-      var shards = RestoredShards(folder.groups, of: options.shards, appVersion: cut.appVersion)
+      var shards = RestoredShards(
+        folder.groups, of: options.shards, appVersion: cut.appVersion, time: cut.time)
       var found = Set<String>()
       try backup.readActors(progress: progress) { (type, key, state: StoredState) in
         found.insert(type)

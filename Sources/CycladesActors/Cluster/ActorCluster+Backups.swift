@@ -34,6 +34,8 @@ extension ActorCluster {
     _ configuration: ReplicatedConfiguration, actors: [any DurableActor.Type],
     options: ActorOptions = ActorOptions(), restoringFrom backup: String?
   ) async throws(ReplicationError) -> ActorCluster {
+    let (configuration, monitor) = try await configuration.beginStart()
+    defer { monitor.endStart() }
     if let backup {
       try options.validate()
       try await configuration.run(

@@ -10,8 +10,9 @@ extension ActorCluster {
   /// of them has no leader or quorum, after the node's removal, and from the beginning of a stop.
   /// A client is ready until it is stopped.
   public var isReady: Bool {
- if let client { return !client.link.isClosed }
- return backend.sharded?.isReady ?? runtimes.allSatisfy(\.isRunning) }
+    if let client { return !client.link.isClosed }
+    return backend.sharded?.isReady ?? runtimes.allSatisfy(\.isRunning)
+  }
 
   /// The nodes, shards, lag, waits and problems of the cluster, with its actors and their mailboxes.
   ///

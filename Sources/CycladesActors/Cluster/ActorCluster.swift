@@ -96,8 +96,10 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     try options.validate()
     let types = try ActorTypes(actors)
     try await types.checkMethods()
+    let (starting, monitor) = try await configuration.beginStart()
+    defer { monitor.endStart() }
     // Here, so that the node waits for its shards only once it can run their actors.
-    let (configuration, isNew) = try await configuration.findingCluster()
+    let (configuration, isNew) = try await starting.findingCluster()
     var versioned = configuration
     versioned.appVersion = options.appVersion
     let sharded = try await Sharded.start(
@@ -118,6 +120,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     }
     let backend = Backend(sharded: sharded, stop: sharded.stop, finished: sharded.finished)
     let cluster = ActorCluster(node: configuration.node, types, options, runtimes, backend)
+    monitor.attach(actors: ActorSampler(cluster))
     sharded.services.register(.actors) { request throws(ReplicationError) in
       try await cluster.answer(client: request)
     }

@@ -72,7 +72,7 @@ public final class InMemoryActors: Sendable {
 }
 
 /// One shard that always leads, and applies each command in the next iteration.
-private final class MemoryShard: ShardAccess {
+final class MemoryShard: ShardAccess {
   let reactor: Reactor
   let node: NodeID = 1
   weak var observer: (any ShardObserver)?

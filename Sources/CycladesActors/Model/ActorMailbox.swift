@@ -11,6 +11,8 @@ struct Message: Codable {
   /// Its recorded runs that failed, and those that a crash ended. Format 2 adds them.
   var failures: UInt64?
   var crashes: UInt64?
+  /// The log time at which it entered the mailbox. Format 2 adds it.
+  var arrivedAt: UInt64?
 }
 
 /// The messages that wait for one actor.

@@ -15,7 +15,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   private(set) var epoch: UInt64 = 0
   private(set) var states = ActorStates()
   /// By path, for the actors that have any.
-  private var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
+  private(set) var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
   private var timers = TreeDictionary<ExactString, TreeSet<ExactString>>()
   /// By shard, the position of its last message that has arrived here.
   private(set) var delivered: [Int: UInt64] = [:]
@@ -87,18 +87,18 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       let source = Int(delivery.source)
       for message in delivery.messages where message.index > delivered[source, default: 0] {
         delivered[source] = message.index
-        enqueue(message.envelope, announces: !isBatched)
+        enqueue(message.envelope, at: context.time, announces: !isBatched)
       }
       if !isBatched { return fullMailboxes(after: delivery).encoded }
     case .fire(let name, let envelope):
       _ = forget(ExactString(name), of: envelope.actor.path)
-      enqueue(envelope, timer: ExactString(name))
+      enqueue(envelope, at: context.time, timer: ExactString(name))
     case .upgrade(let shardCount): if !isUpgraded { upgrade(shardCount: Int(shardCount)) }
     case .dropUpload(let upload): uploads.dropUpload(upload)
     case .fail(let failure): record(failure)
     case .resolve(let number, let retries):
       let message = held?.setAside.remove(number)
-      if let message, retries { enqueue(message.envelope, timer: message.timer) }
+      if let message, retries { enqueue(message.envelope, at: context.time, timer: message.timer) }
       return try SmallBytes(encoding: message != nil)
     case .acknowledge(let target, let index): held?.outbox.remove(for: Int(target), through: index)
     }
@@ -264,14 +264,14 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   }
 
   mutating func enqueue(
-    _ envelope: Envelope, timer: ExactString? = nil, announces: Bool = true,
+    _ envelope: Envelope, at time: UInt64, timer: ExactString? = nil, announces: Bool = true,
     failures: UInt64? = nil, crashes: UInt64? = nil
   ) {
     messageCount += 1
     let path = envelope.actor.path
     let message = Message(
       number: messageCount, invocation: envelope.invocation, timer: timer, failures: failures,
-      crashes: crashes)
+      crashes: crashes, arrivedAt: isUpgraded ? time : nil)
     withMailbox(path) { [isUpgraded] mailbox in
       if announces, mailbox.head == nil || isUpgraded && timer != nil {
         // A deposed leader may have registered it after the upgrade, and it would retain all events.

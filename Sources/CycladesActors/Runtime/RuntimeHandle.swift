@@ -48,6 +48,8 @@ final class RuntimeHandle: Sendable {
     if isFirst { mailbox.post(onCalls, orDropped: onDrop) }
   }
 
+  var isRunning: Bool { mailbox.post { (_: Reactor) in } }
+
   func notifyOfOutcomes() { mailbox.post(onOutcomes, orDropped: {}) }
 
   func post(

@@ -20,6 +20,13 @@ struct ActorStates: Sendable {
     return index(of: name.rawSpan).map { types[$0].table.keys(from: cursor) } ?? KeyPage(keys: [])
   }
 
+  var countByType: [String: Int] {
+    types.reduce(into: [:]) { counts, type in
+      let name = type.name.withBytes { String(decoding: [UInt8](copying: $0), as: UTF8.self) }
+      if type.table.count > 0 { counts[name] = type.table.count }
+    }
+  }
+
   func state(of name: RawSpan) -> StoredState? {
     let (type, key) = Self.split(name)
     return index(of: name.extracting(type)).flatMap {

@@ -16,7 +16,7 @@ package protocol MonitoredActors: Sendable {
 }
 
 /// The status, readiness and metrics of an app's node, from before its start until it has stopped.
-package final class AppMonitor: Sendable {
+@usableFromInline package final class AppMonitor: Sendable {
   /// What the reactors said at the last poll.
   private struct Pulse {
     let time = ContinuousClock.now
@@ -59,7 +59,7 @@ package final class AppMonitor: Sendable {
   package func beginStart() { state.withLock { $0.starts += 1 } }
 
   /// Closes the monitor if the start has failed before `attach`.
-  package func endStart() {
+  @usableFromInline package func endStart() {
     let hasFailed = state.withLock {
       $0.starts -= 1
       return $0.starts == 0 && $0.reactors.isEmpty

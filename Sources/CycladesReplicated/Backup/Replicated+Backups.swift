@@ -1,4 +1,4 @@
-import CycladesOperations
+public import CycladesOperations
 import CycladesReplication
 public import CycladesState
 public import CycladesStateMachine
@@ -27,6 +27,8 @@ extension Replicated {
   @inlinable public static func start(
     _ initial: State, _ configuration: ReplicatedConfiguration, restoringFrom backup: String?
   ) async throws(ReplicationError) -> Replicated {
+    let (configuration, monitor) = try await configuration.beginStart()
+    defer { monitor.endStart() }
     if let backup { try await configuration.restore(initial, from: backup, layout: nil) }
     return try await start(initial, configuration)
   }

@@ -1,4 +1,4 @@
-import CycladesOperations
+public import CycladesOperations
 import CycladesState
 public import CycladesStateMachine
 
@@ -28,6 +28,8 @@ extension Sharded {
     _ initial: State, shards: Int, replicationFactor: Int = 3,
     _ configuration: ReplicatedConfiguration, restoringFrom backup: String?
   ) async throws(ReplicationError) -> Sharded {
+    let (configuration, monitor) = try await configuration.beginStart()
+    defer { monitor.endStart() }
     if let backup {
       try await configuration.restore(initial, from: backup, layout: (shards, replicationFactor))
     }

@@ -26,7 +26,7 @@ final class ShardThread<State: ReplicatedState>: Sendable {
   /// Carries commands, reads and typed queries.
   let queue: CallQueue
   private let thread: ReactorThread
-  private let node: Confined<ShardNode<State>>
+  let node: Confined<ShardNode<State>>
   /// Ends when the thread has finished and every caller has been told, with the node's failure.
   private let lifetime: Task<ReplicationError?, Never>
   private let shared: Shared

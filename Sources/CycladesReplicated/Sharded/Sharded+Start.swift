@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplication
 public import CycladesState
@@ -32,7 +33,9 @@ extension Sharded {
     _ configuration: ReplicatedConfiguration, runner: CommandRunner<State>
   ) async throws(ReplicationError) -> Sharded {
     try initial.checkInitial()
-    let (configuration, isNew) = try await configuration.findingCluster()
+    let (starting, monitor) = try await configuration.beginStart()
+    defer { monitor.endStart() }
+    let (configuration, isNew) = try await starting.findingCluster()
     let resolved = try await configuration.resolved()
     let logger = configuration.logger
     func settings(_ founders: [NodeID]) throws(ReplicationError) -> ShardSettings {
@@ -73,7 +76,8 @@ extension Sharded {
         evictionGrace: configuration.evictionGrace, reactor: reactor,
         resolver: NameResolver(reactor), logger: logger, onFailure: onFailure)
     }
-    let sharded = Sharded(node: configuration.node, agreed, threads, replicas: replicas)
+    await monitor.attach(threads)
+    let sharded = Sharded(node: configuration.node, agreed, threads, monitor, replicas: replicas)
     await sharded.limitMemory(configuration)
     if isNew {
       await configuration.awaitAddition { _ in try await sharded.addItself(configuration) }

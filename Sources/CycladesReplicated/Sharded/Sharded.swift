@@ -31,17 +31,20 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   /// Of this node's replicas, by shard.
   let replicas: [ReplicaEvents]
   package let services = NodeServices()
+  let monitor: AppMonitor
 
   init(
-    node: NodeID, _ settings: ShardSettings, _ threads: [ShardThread<State>],
+    node: NodeID, _ settings: ShardSettings, _ threads: [ShardThread<State>], _ monitor: AppMonitor,
     replicas: [ReplicaEvents]
   ) {
     self.replicas = replicas
     self.node = node
     self.settings = settings
     self.threads = threads
+    self.monitor = monitor
     sinks = threads.map(\.queue)
     BackupCoordinator(sinks, shardCount: settings.shards).register(in: services)
+    monitor.register(in: services)
     let clients = ClientGateway.handler(sinks, coder, services)
     for thread in threads {
       thread.post { $0.host.serveClients(groupCount: settings.shards, clients) }
@@ -50,6 +53,9 @@ public final class Sharded<State: ReplicatedState>: Sendable {
       let failure = await threads[0].finished()
       services.removeAll()
       for replica in replicas { replica.finish(failure) }
+      monitor.beginStop()
+      for thread in threads { await thread.finished() }
+      monitor.close()
     }
   }
 
@@ -206,7 +212,9 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   public func run() async throws(ReplicationError) {
     await untilOver {
       for thread in threads { await thread.finished() }
-    } onStop: { [threads] in
+      monitor.close()
+    } onStop: { [threads, monitor] in
+      monitor.beginStop()
       for thread in threads { thread.beginStop() }
     }
     for thread in threads { if let failure = await thread.finished() { throw failure } }
@@ -217,8 +225,10 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   ///
   /// Its shards get snapshots first, so that its next start replays none of their commands.
   public func stop() async {
+    monitor.beginStop()
     for thread in threads { thread.beginStop() }
     for thread in threads { await thread.finished() }
+    monitor.close()
   }
 }
 
