@@ -328,7 +328,8 @@ let package = Package(
     .executableTarget(
       name: "CycladesCommand",
       dependencies: [
-        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesOperations",
+        "CycladesStore",
         "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesSimulator",
         "CycladesJobs", "CycladesStatus", "CycladesSupport", "CycladesTools", "CycladesMonitor",
         logging, arguments,
@@ -346,7 +347,8 @@ let package = Package(
       "CycladesReplicated",
       [
         "CycladesState", "CycladesRing", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", "CycladesSupport", logging, lifecycle, metrics, metricsTestKit,
+        "CycladesReplication", "CycladesOperations", "CycladesSupport", logging, lifecycle, metrics,
+        metricsTestKit,
       ]),
     tests(
       "CycladesActors",

@@ -115,6 +115,12 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     mailboxes = mailboxes.mapValues { $0.filter(separatingTimers: true) { _ in true } }
   }
 
+  /// Prepares a state that may lack its last commits to begin a new history.
+  mutating func recover(shardCount: Int, now nanoseconds: UInt64) {
+    if !isUpgraded { upgrade(shardCount: shardCount) }
+    held?.outbox.skipLostIndices(now: nanoseconds)
+  }
+
   // MARK: Commits
 
   /// Stops at a record that is refused, because the later ones may depend on it.

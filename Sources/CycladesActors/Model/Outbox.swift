@@ -41,6 +41,11 @@ struct Outbox: Codable {
       .append(OutgoingMessage(index: last, envelope: envelope))
   }
 
+  /// Continues beyond the indices of messages that were delivered and then lost here, because their
+  /// recipients would drop new messages with those indices. A shard that has lost everything does not
+  /// know how far earlier recoveries have skipped, so all skip at least to the time in nanoseconds.
+  mutating func skipLostIndices(now nanoseconds: UInt64) { last = max(last + 1 << 32, nanoseconds) }
+
   mutating func remove(for target: Int, through index: UInt64) {
     guard var queue = queues.removeValue(forKey: target) else { return }
     while let first = queue.messages.first, first.index <= index {

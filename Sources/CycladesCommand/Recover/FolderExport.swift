@@ -1,4 +1,5 @@
 import CycladesTools
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplication
 import CycladesServer
@@ -34,14 +35,14 @@ struct FolderExport {
 
   private func copy(to folder: BackupFolder) throws -> BackupFolder.Manifest {
     let shards = configuration.shardGroups
-    guard let map = copy(of: UInt32(shards))?.machine as? ClusterMap else {
+    guard let map = folders.copy(of: UInt32(shards))?.machine as? ClusterMap else {
       throw CommandFailure(
         "cannot export \(configuration.directory): it has no replica of the cluster map, "
           + "which assigns keys to shards. Export another node's folder")
     }
     SurvivingShards(folders).commitDecided()
     let copies = folders.flatMap(\.groups).map(\.id).sorted().compactMap { id in
-      copy(of: id).map { (id, $0) }
+      folders.copy(of: id).map { (id, $0) }
     }
     let ranges = ranges(map, copies.filter { ($0.1.machine as? StoreShard)?.hasSlots == true })
     var manifest = BackupFolder.Manifest(
@@ -63,10 +64,6 @@ struct FolderExport {
       manifest.shards.append(entry)
     }
     return manifest
-  }
-
-  private func copy(of group: UInt32) -> QuorumLoss.Copy? {
-    folders.lazy.compactMap { $0.copy(of: group) }.first
   }
 
   /// The slots of each shard that has any. The map may lag behind the shards themselves.

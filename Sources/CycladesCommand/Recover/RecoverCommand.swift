@@ -68,6 +68,7 @@ struct RecoverCommand: ParsableCommand {
 
   private func recover(_ settings: ServeSettings) throws {
     var settings = settings
+    if let data = settings.node.data { try FolderKind.server.check(data) }
     // No socket is opened; the addresses only satisfy validation.
     settings.node.listen = settings.node.listen ?? "127.0.0.1:0"
     settings.node.plain = settings.node.plain ?? "127.0.0.1:0"

@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplication
 import CycladesServer
@@ -5,31 +6,28 @@ import CycladesStore
 
 /// What `cyclades recover` says about a data folder, and about what recovery does with it.
 struct RecoveryReport {
-  private let groups: [QuorumLoss.GroupReport]
+  private let loss: LossAssessment
   private let spares: Set<UInt32>
   /// The shards with slots that the map plans on lost nodes alone.
   private let vanished: [Int]
   /// Whether the cluster has nodes besides this one and the lost ones.
   private let hasOtherSurvivors: Bool
   private let node: NodeID
-  private let lost: [NodeID]
   private let cluster: String
   private let mapGroup: UInt32
 
   init(_ folders: [QuorumLoss], of configuration: StoreServerConfiguration, lost: Set<NodeID>) {
-    func machine(of group: UInt32) -> (any StateMachine)? {
-      folders.lazy.compactMap { $0.copy(of: group) }.first?.machine
-    }
-    (node, cluster, self.lost) = (configuration.node, configuration.cluster, lost.sorted())
+    node = configuration.node
+    cluster = configuration.cluster
     mapGroup = UInt32(configuration.shardGroups)
-    groups = folders.flatMap(\.groups).sorted { $0.id < $1.id }
-    let map = machine(of: mapGroup) as? ClusterMap
-    spares = Set(groups.map(\.id)).filter { id in
-      (machine(of: id) as? StoreShard)?.hasSlots != true
+    loss = LossAssessment(folders, lost: lost)
+    let map = folders.copy(of: mapGroup)?.machine as? ClusterMap
+    spares = Set(loss.groups.map(\.id)).filter { id in
+      (folders.copy(of: id)?.machine as? StoreShard)?.hasSlots != true
         && (map?.table.isSpare(Int(id)) ?? (id >= configuration.shards))
     }
     let lostIDs = Set(lost.map(\.description))
-    let absent = Set(groups.filter { $0.fate == .absent }.map { Int($0.id) })
+    let absent = Set(loss.groups(with: .absent).map { Int($0) })
     vanished = (map?.table.shards ?? []).sorted().filter {
       absent.contains($0) && map?.plan.members(of: $0).allSatisfy(lostIDs.contains) == true
     }
@@ -37,13 +35,9 @@ struct RecoveryReport {
     hasOtherSurvivors = known.contains { $0 != configuration.node && !lost.contains($0) }
   }
 
-  var recoversAnyGroup: Bool { groups.contains { $0.fate == .goesOn } }
+  var recoversAnyGroup: Bool { loss.recoversAnyGroup }
 
-  private var lostNodes: String { "node\(lost.count == 1 ? "" : "s") \(Self.list(lost))" }
-
-  private static func list(_ items: [some CustomStringConvertible]) -> String {
-    items.map(\.description).joined(separator: ", ")
-  }
+  private var lostNodes: String { loss.lostNodes }
 
   private func name(_ group: UInt32) -> String {
     group == mapGroup ? "cluster map" : "shard \(group)"
@@ -51,15 +45,15 @@ struct RecoveryReport {
 
   /// A line for each group, followed by advice.
   var groupLines: [String] {
-    var lines = groups.map(describe)
-    if groups.contains(where: { $0.fate == .hasQuorum }) {
+    var lines = loss.groups.map(describe)
+    if !loss.groups(with: .hasQuorum).isEmpty {
       lines.append(
         "\nA node that was restarted with an empty folder may be unable to vote. List such a "
           + "node in --lost too.")
     }
     if !vanished.isEmpty {
       lines.append(
-        "\nWARNING: the cluster map places all replicas of shard \(Self.list(vanished)) on lost "
+        "\nWARNING: the cluster map places all replicas of shard \(LossAssessment.list(vanished)) on lost "
           + "nodes. Unless another survivor still has one, those keys are gone and the cluster "
           + "cannot serve their slots again: \(Self.exportAdvice).")
     }
@@ -72,45 +66,29 @@ struct RecoveryReport {
   private func describe(_ group: QuorumLoss.GroupReport) -> String {
     let head =
       name(group.id) + ": " + (group.id != mapGroup && spares.contains(group.id) ? "spare; " : "")
-    let fate =
-      switch group.fate {
-      case .absent: "no replica on this node"
-      case .hasQuorum: "still has a quorum without the lost nodes: left unchanged"
-      case .goesOn: "quorum lost: can be recovered from this node"
-      case .isAlone: "this node is already its only member"
-      case .isLost: "corrupt: this node has no usable state"
-      case .hasOtherSurvivors(let others): "quorum lost; also survives on node \(Self.list(others))"
-      }
-    // A node does not know the members of a group that it does not hold.
-    if group.fate == .absent { return head + fate }
-    let damage = group.unreadable > 0 ? ", \(group.unreadable) entries unreadable" : ""
-    return head + "members \(group.membership), log through \(group.last), committed through "
-      + "\(group.commit)\(damage); \(fate)"
+    return head + LossAssessment.describe(group)
   }
 
   /// Why `--accept-loss` cannot do anything, and what to do instead.
   var obstacle: String? {
-    for group in groups {
-      guard case .hasOtherSurvivors(let others) = group.fate else { continue }
-      return
-        "\(group.id == mapGroup ? "The cluster map" : "Shard \(group.id)") has lost its quorum, "
-        + "and only one node can continue it. Add \(Self.list(others)) to --lost, which gives up "
+    switch loss.obstacle {
+    case .otherSurvivors(let group, let others):
+      "\(group == mapGroup ? "The cluster map" : "Shard \(group)") has lost its quorum, and only "
+        + "one node can continue it. Add \(LossAssessment.list(others)) to --lost, which gives up "
         + "the data there, or \(Self.exportAdvice)"
-    }
-    if recoversAnyGroup { return nil }
-    if lost.isEmpty { return "Use --lost to list the nodes that are permanently lost" }
-    // A group without a replica here may have lost its quorum, and be recovered on another node.
-    if groups.contains(where: { $0.fate == .absent }) { return nil }
-    return groups.contains { $0.fate == .hasQuorum }
-      ? "No shard has lost its quorum: start node \(node), and replace \(lostNodes) with "
+    case .noLostNodes: "Use --lost to list the nodes that are permanently lost"
+    case .quorumSurvives:
+      "No shard has lost its quorum: start node \(node), and replace \(lostNodes) with "
         + "'cyclades nodes'"
-      : "No shard on this node can be recovered, or needs to be"
+    case .nothingToRecover: "No shard on this node can be recovered, or needs to be"
+    case nil: nil
+    }
   }
 
   /// What `--accept-loss` would do.
   var warning: String {
     let flag = "--accept-loss \(cluster)"
-    if lost.isEmpty {
+    if loss.lost.isEmpty {
       return "ACKNOWLEDGED WRITES MAY BE LOST if node \(node) continues alone: the log entries it "
         + "cannot read, and all later ones. If there is no other way, repeat with \(flag)"
     }
@@ -125,7 +103,7 @@ struct RecoveryReport {
 
   /// What `--accept-loss` has done, and the next steps.
   var outcome: String {
-    if lost.isEmpty {
+    if loss.lost.isEmpty {
       return "WARNING: node \(node) will continue with the data it could read. Acknowledged writes "
         + "were lost."
     }

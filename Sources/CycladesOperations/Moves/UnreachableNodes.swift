@@ -1,14 +1,12 @@
-package import CycladesPaxos
-package import CycladesTransport
+import CycladesPaxos
+import CycladesTransport
 
 /// Tracks for how long nodes have been unreachable from this one.
-package struct UnreachableNodes {
+struct UnreachableNodes {
   private var since: [NodeID: Instant] = [:]
 
-  package init() {}
-
   /// Records which nodes are unreachable now, and returns those that have been for `duration`.
-  package mutating func note(_ nodes: [NodeID], now: Instant, lasting duration: Duration) -> Set<
+  mutating func note(_ nodes: [NodeID], now: Instant, lasting duration: Duration) -> Set<
     NodeID
   > {
     since = Dictionary(nodes.map { ($0, since[$0] ?? now) }, uniquingKeysWith: min)

@@ -45,7 +45,7 @@ struct GroupReport: Codable {
   var epoch: UInt64
   /// The planned nodes that do not vote yet and that the leader cannot reach.
   var unreachable: [UInt32]
-  /// The voters that take the place of the planned ones, while some of those are evicted.
+  /// The voters that take the place of the planned ones, while some of those are dead.
   var wanted: [UInt32]?
 
   static let codec = StateCodec<GroupReport>.codable()

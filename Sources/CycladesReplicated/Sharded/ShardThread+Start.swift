@@ -66,7 +66,7 @@ extension ShardThread {
 
 extension HostConfiguration {
   /// The part of a node's configuration for one of its reactors.
-  fileprivate func forReactor(_ index: Int) -> HostConfiguration {
+  func forReactor(_ index: Int) -> HostConfiguration {
     var host = self
     host.share.index = index
     host.directory = SharedFolder.path(host.share, in: directory)

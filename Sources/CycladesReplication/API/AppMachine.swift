@@ -1,3 +1,4 @@
+import CycladesTransport
 import Synchronization
 
 /// The machine of an app's typed state. The app's releases differ, so the host keeps them from
@@ -52,6 +53,9 @@ package struct AppSettings: Sendable {
   let needsVersionEntry = NodeFlag()
   let isEncoding = NodeFlag()
   let requiresClusterVersion = NodeFlag()
+  let hasData = NodeFlag()
+  let isReplacement = NodeFlag()
+  let epochs = Lock(NodeEpochs())
 
   /// The cluster version of this release's app formats. The apps of earlier ones announce 1.
   static let clusterVersion: UInt32 = 7

@@ -46,15 +46,7 @@ package struct FoundingCheck: Sendable {
   package func mustJoinBlocking(reactor: ReactorConfiguration, logger: Logger)
     throws(ReplicationError) -> Bool
   {
-    let found = Lock<[NodeID: Founding]?>(nil)
-    let thread = try host.startProbe(names: names, timeouts(reactor), reactor, logger) { answers in
-      found.withLock { $0 = answers }
-    }
-    thread.join()
-    guard let answers = found.withLock({ $0 }) else {
-      throw ReplicationError(
-        .ioFailed, "cannot ask the peers: \(thread.failure.map { "\($0)" } ?? "stopped")")
-    }
+    let answers = try host.probeBlocking(names: names, timeouts(reactor), reactor, logger)
     return try verdict(answers, logger).get()
   }
 
@@ -125,6 +117,32 @@ extension HostConfiguration {
       names: [:], .init(silent: PeerFrames.helloTimeout), reactor: reactor, logger: logger
     )
     .sorted { $0.key < $1.key }.map(\.value)
+  }
+
+  /// The nodes of this cluster that answer at some addresses. It blocks for up to five seconds.
+  package func nodes(
+    answeringAt names: [NodeID: String], reactor: ReactorConfiguration, logger: Logger
+  ) throws(ReplicationError) -> Set<NodeID> {
+    var quiet = logger
+    // The probe's progress message is about founding.
+    quiet.logLevel = max(logger.logLevel, .warning)
+    return Set(try probeBlocking(names: names, .init(silent: .seconds(5)), reactor, quiet).keys)
+  }
+
+  fileprivate func probeBlocking(
+    names: [NodeID: String], _ timeouts: FoundingProbe.Timeouts, _ reactor: ReactorConfiguration,
+    _ logger: Logger
+  ) throws(ReplicationError) -> [NodeID: Founding] {
+    let found = Lock<[NodeID: Founding]?>(nil)
+    let thread = try startProbe(names: names, timeouts, reactor, logger) { answers in
+      found.withLock { $0 = answers }
+    }
+    thread.join()
+    guard let answers = found.withLock({ $0 }) else {
+      throw ReplicationError(
+        .ioFailed, "cannot ask the peers: \(thread.failure.map { "\($0)" } ?? "stopped")")
+    }
+    return answers
   }
 
   fileprivate func probe(

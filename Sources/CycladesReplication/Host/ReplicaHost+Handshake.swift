@@ -7,9 +7,13 @@ import Logging
 
 extension ReplicaHost {
   private var helloBody: [UInt8] {
-    HelloBody.encode(
-      configuration.peers[node] ?? configuration.peerListen,
-      announcement + folder.identity.source.announcement + (app?.announcement.encoded ?? []))
+    // Each part is found from the end.
+    let parts = [
+      announcement, app?.fence.epochs.encoded ?? [], folder.identity.source.announcement,
+      app?.announcement.encoded ?? [],
+    ]
+    return HelloBody.encode(
+      configuration.peers[node] ?? configuration.peerListen, Array(parts.joined()))
   }
 
   func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {
@@ -126,6 +130,12 @@ extension ReplicaHost {
       }
       return refuse(reason)
     }
+    let isRefusing = header.group == BootConflict.declaredLost.rawValue
+    if let refusal = app?.fence.refusal(of: peer, announcing: announcement, isRefusing: isRefusing)
+    {
+      counters.peersRefused += 1
+      return .failure(refusal)
+    }
     let other = Compatibility(encoded: header.configuration)
     // A node that founded a cluster of its own by mistake must not impose its version on this one.
     let speaksForCluster = origin == nil || header.commit == origin
@@ -142,7 +152,7 @@ extension ReplicaHost {
     guard header.group == 0 else {
       // A peer that may itself run on a copied folder cannot declare this node a copy.
       if conflict == nil, header.group == BootConflict.rolledBack.rawValue { stopAsCopy() }
-      guard header.group != BootConflict.declaredLost.rawValue else {
+      guard !isRefusing else {
         return refuse(
           "node \(peer) declared this node lost in a quorum recovery: rejoin with an empty "
             + "data folder and a new ID")

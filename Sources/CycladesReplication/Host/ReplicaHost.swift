@@ -231,6 +231,12 @@ public final class ReplicaHost {
       return members.map(\.id) == [node] && !storage.index[group].holes.isEmpty
     }
     if stuck.isEmpty { return }
+    if configuration.isOfLibrary {
+      let call = app == nil ? "`QuorumLoss.recover`" : FolderKind(configuration).call("recover")
+      return logger.error(
+        "the log is corrupt and no other replica exists; stop the node and call \(call) with `lost: []`",
+        metadata: ["groups": "\(stuck)"])
+    }
     logger.error(
       "the log is corrupt and no other replica exists; stop the node and run this command",
       metadata: [

@@ -25,6 +25,8 @@ struct Identity: Equatable {
   var origin: UInt64?
   /// Nodes that were declared lost in the recovery from a quorum loss, and are refused forever.
   var declaredLost: Set<NodeID> = []
+  /// Takes the place of `declaredLost` for an app, whose new nodes may reuse the lost IDs.
+  var epochs = NodeEpochs()
   /// The cluster version that a build must support to open the folder.
   var requiredVersion: UInt32 = 1
   /// The architecture that applied the log, if that matters to its state machines.
@@ -62,6 +64,7 @@ struct Identity: Equatable {
     }
     if isCopy { lines.append("refused copy") }
     for node in declaredLost.sorted() { lines.append("given-up \(node.rawValue)") }
+    for node in epochs.all.keys.sorted() { lines.append("epoch-of \(node) \(epochs[node])") }
     if let founders {
       lines.append("founders " + founders.map(\.description).joined(separator: " "))
     }
@@ -100,6 +103,10 @@ struct Identity: Equatable {
           return nil
         }
         addresses[NodeID(id)] = AddressRecord(version: version, text: String(parts[2]))
+      } else if words[0] == "epoch-of" {
+        let parts = words[1].split(separator: " ").compactMap { UInt32($0) }
+        guard parts.count == 2 else { return nil }
+        epochs[NodeID(parts[0])] = parts[1]
       } else if words[0] == "given-up" {
         guard let id = UInt32(words[1]) else { return nil }
         declaredLost.insert(NodeID(rawValue: id))
@@ -174,13 +181,14 @@ final class DataFolder {
   ) throws(ReplicationError) {
     path = configuration.directory
     try Files.makeFolder(path)
+    if configuration.app != nil { try FolderKind(configuration).check(path) }
     let names = try Files.names(in: path)
     let known: Set = [Superblock.name, Superblock.name + ".new", "lock"]
     let isKnown = names.contains(Superblock.name)
     if !isKnown && !names.allSatisfy({ known.contains($0) }) {
       throw ReplicationError(
         .foreignFolder,
-        "\(path) is not empty and not a Cyclades data folder: choose another with --data")
+        "\(path) is not empty and not a Cyclades data folder: \(configuration.folderAdvice)")
     }
     lock = try Files.lock(path + "/lock")
     do {

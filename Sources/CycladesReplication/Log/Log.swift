@@ -495,6 +495,12 @@ extension Log {
     storeSuperblock {}
   }
 
+  func remember(_ epochs: NodeEpochs) {
+    if isStopping || failed { return }
+    folder.superblock.content.identity.epochs = epochs
+    storeSuperblock {}
+  }
+
   /// Records the cluster version that this folder requires, and calls back when that is durable.
   func remember(requiredVersion: UInt32, _ done: @escaping () -> Void) {
     if isStopping || failed { return }

@@ -18,6 +18,12 @@ package enum SharedFolder {
     share.count == 1 ? folder : "\(folder)/\(prefix)\(share.count)/\(share.index)"
   }
 
+  /// The path of the first host's folder, however many hosts the node has.
+  static func firstPath(in folder: String) -> String {
+    let count = hostCount((try? Files.names(in: folder)) ?? []) ?? 1
+    return path(HostShare(count: max(1, count)), in: folder)
+  }
+
   /// Creates the folders of all hosts unless they exist.
   ///
   /// `configuration` is that of any host, but names the node's folder. Throws like `check`.
@@ -32,6 +38,7 @@ package enum SharedFolder {
   /// Throws `foreignFolder` if they were created for another number of hosts, or are incomplete.
   package static func check(_ configuration: HostConfiguration) throws(ReplicationError) -> Bool {
     let (folder, count) = (configuration.directory, configuration.share.count)
+    try FolderKind(configuration).check(folder)
     guard let earlier = hostCount(try Files.names(in: folder)) else { return false }
     guard earlier == count else {
       let setting = configuration.app == nil ? "--reactors" : "`reactors` set to"
@@ -70,7 +77,7 @@ package enum SharedFolder {
       throw ReplicationError(
         .foreignFolder,
         "\(configuration.directory) is not empty and not a Cyclades data folder: "
-          + (configuration.app == nil ? "choose another with --data" : "choose another `directory`")
+          + configuration.folderAdvice
       )
     }
     let lock = try Files.lock(configuration.directory + "/lock")

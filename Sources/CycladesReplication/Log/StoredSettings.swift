@@ -4,8 +4,7 @@ extension HostConfiguration {
   /// What a data folder remembers of the configuration that it was created with; `nil` for a new or
   /// unreadable folder. The host checks it again once it has locked the folder.
   package static func stored(in directory: String) -> (founders: [NodeID]?, initialState: UInt64)? {
-    let count = SharedFolder.hostCount((try? Files.names(in: directory)) ?? []) ?? 1
-    return Superblock.peek(in: SharedFolder.path(HostShare(count: max(1, count)), in: directory))
+    Superblock.peek(in: SharedFolder.firstPath(in: directory))
       .map { ($0.identity.founders, $0.identity.initialState) }
   }
 

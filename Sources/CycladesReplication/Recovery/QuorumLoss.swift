@@ -1,5 +1,5 @@
 public import CycladesPaxos
-import CycladesTransport
+package import CycladesTransport
 public import Logging
 
 /// Disaster recovery: continues with one node's data after a quorum is permanently lost.
@@ -54,6 +54,7 @@ public struct QuorumLoss {
   private let pool = BufferPool(budgetBytes: 1 << 40)
   private let cluster: UInt64
   private var states: [RecoveredState?] = []
+  private var history: AppHistory?
   private var promised: [Ballot]
   private var forgotten: [Slot]
   private var segments: [String]
@@ -72,6 +73,14 @@ public struct QuorumLoss {
   ///   - makeMachine: Creates the initial state of a group, as for a host.
   public init(
     _ configuration: HostConfiguration, lost: Set<NodeID>, logger: Logger,
+    makeMachine: (UInt32) -> any StateMachine
+  ) throws(ReplicationError) {
+    try self.init(configuration, lost: lost, reactor: nil, logger: logger, makeMachine: makeMachine)
+  }
+
+  /// - Parameter reactor: That of the calling thread, which the replay of an app's log needs.
+  package init(
+    _ configuration: HostConfiguration, lost: Set<NodeID>, reactor: Reactor?, logger: Logger,
     makeMachine: (UInt32) -> any StateMachine
   ) throws(ReplicationError) {
     try configuration.validate()
@@ -101,6 +110,11 @@ public struct QuorumLoss {
     promised = log.groups.map(\.promised)
     forgotten = log.groups.map { max($0.forgotten, $0.isDropped ? 1 : $0.index.last) }
     segments = log.segments.map(\.path)
+    if let app = configuration.app, let reactor {
+      history = try AppHistory(
+        app, machine: makeMachine(0), folder: folder, isFolderNew: false, groups: log.groups,
+        snapshots: loaded.map { $0?.stored.slot ?? 0 }, reactor: reactor, logger: logger)
+    }
     for (index, group) in groups.enumerated() {
       var found = log.groups[index]
       let commit = min(found.commit, found.index.last)
@@ -109,11 +123,17 @@ public struct QuorumLoss {
       let start =
         loaded[index]?.state
         ?? SnapshotAssembly.State(machine: makeMachine(group.id), head: SnapshotHead())
+      let history = history(of: index)
+      if loaded[index] == nil {
+        try history?.prepare(start.machine, hasEntries: !found.index.isEmpty)
+      }
       let state =
         found.isDropped
         ? nil
         : try RecoveredState(
-          start, found, group, segments: log.segments, cluster: cluster, pool: pool)
+          start, found, group, segments: log.segments, cluster: cluster, pool: pool,
+          history: history)
+      if let failure = (state?.machine as? any AppMachine)?.failure { throw failure }
       // Entries not known to be decided still need a quorum of the earlier memberships.
       let memberships = state?.memberships(after: commit) ?? [group.schedule.current]
       let isEmpty = loaded[index] == nil && found.index.isEmpty
@@ -132,6 +152,10 @@ public struct QuorumLoss {
           unreadable: unreadable, fate: fate))
       states.append(state)
     }
+  }
+
+  private func history(of index: Int) -> AppHistory? {
+    index < configuration.app?.groupCount ?? 0 ? history : nil
   }
 
   /// A group's state in this folder, with all accepted and readable entries applied.
@@ -208,13 +232,26 @@ public struct QuorumLoss {
       loss.folder.superblock.content.identity.isCopy = false
       try loss.fenceLostNodes()
     }
+    if folders[0].configuration.app != nil { try skipAhead(&folders) }
     for index in folders.indices { try folders[index].startNewHistory() }
   }
 
   /// Refuses the lost nodes from now on, and changes no group.
   package func fenceLostNodes() throws(ReplicationError) {
-    folder.superblock.content.identity.declaredLost.formUnion(lost)
-    for node in lost { folder.superblock.content.identity.peers[node] = nil }
+    var identity = folder.identity
+    if configuration.app == nil {
+      identity.declaredLost.formUnion(lost)
+      for node in lost { identity.peers[node] = nil }
+    } else {
+      // Earlier releases would ignore the epochs.
+      identity.requiredVersion = max(identity.requiredVersion, AppSettings.clusterVersion)
+      for node in lost {
+        identity.epochs.vacate(node)
+        // A replacement must not be taken for the first folder of its ID, which may have voted.
+        identity.peers[node] = identity.peers[node] ?? .max
+      }
+    }
+    folder.superblock.content.identity = identity
     try folder.superblock.storeNow()
   }
 
@@ -268,5 +305,62 @@ public struct QuorumLoss {
     try folder.superblock.storeNow()
     for path in segments { try Files.remove(path) }
     try Files.syncFolder(folder.path)
+  }
+}
+
+// MARK: - Apps
+
+extension QuorumLoss {
+  /// More slots and elections than a survivor can have missed.
+  private static let slotGap: Slot = 1 << 40
+  private static let roundGap: UInt64 = 1 << 24
+
+  /// The founders, and the peers that this folder has met.
+  package var knownNodes: Set<NodeID> {
+    Set(folder.identity.peers.keys).union(folder.identity.founders ?? [])
+  }
+
+  /// The nodes that an earlier recovery declared lost, and that are not replaced.
+  package var vacantNodes: [NodeID] { folder.identity.epochs.vacant }
+
+  /// The addresses that a `Replica` has stored.
+  package var addresses: [NodeID: String] { folder.identity.addresses.mapValues(\.text) }
+
+  /// The machine from which a group's new history would begin.
+  package func machine(of group: UInt32) -> (any StateMachine)? { states[Int(group)]?.machine }
+
+  /// Decides which of several survivors continues a group. The others keep their replicas, until the
+  /// new history replaces them.
+  package mutating func assign(_ group: UInt32, to node: NodeID) {
+    reports[Int(group)].fate = node == configuration.node ? .goesOn : .hasQuorum
+  }
+
+  /// Has a group of which no replica is left continue here, with a new machine.
+  package mutating func reset(_ group: UInt32, to machine: any StateMachine)
+    throws(ReplicationError)
+  {
+    let index = Int(group)
+    try history(of: index)?.prepare(machine, hasEntries: false)
+    states[index] = try RecoveredState(
+      SnapshotAssembly.State(machine: machine, head: SnapshotHead()),
+      RecoveredGroup(index: SlotIndex()), configuration.groups[index], segments: [],
+      cluster: cluster, pool: pool)
+    reports[index].fate = .goesOn
+  }
+
+  /// Begins the new histories beyond all slots and ballots of the old ones. So fencing tokens keep
+  /// rising, and a replica that is left elsewhere can only catch up by a snapshot.
+  private static func skipAhead(_ folders: inout [QuorumLoss]) throws(ReplicationError) {
+    // Of all groups, because one that is reset has none of its own.
+    let slot = folders.flatMap(\.forgotten).reduce(0, max) + slotGap
+    let round = folders.flatMap(\.promised).map(\.round).reduce(0, max) + roundGap
+    for (position, loss) in folders.enumerated() {
+      for index in loss.reports.indices where loss.reports[index].fate == .goesOn {
+        folders[position].reports[index].last = slot
+        loss.folder.superblock.content.groups[index].promised = Ballot(
+          round: round, node: loss.configuration.node)
+      }
+      try loss.folder.superblock.storeNow()
+    }
   }
 }

@@ -10,7 +10,7 @@ import Logging
 final class AddressBook {
   private let host: ReplicaHost
   private let resolver: PeerResolver
-  private let ownAddress: String
+  let ownAddress: String
   private(set) var records: [NodeID: AddressRecord]
   private var gossipAt: Instant
   private var dialAt: Instant

@@ -50,6 +50,9 @@ final class ReplicaCore: BatchDelegate {
       hasSeenLeader = true
       announce(on: host, hasSeenLeader: true)
     }
+    if addition == nil, host.replacesLostNode {
+      addition = SelfAddition(host, changes, address: book.ownAddress)
+    }
     removal.tick()
     calls.refuseLocalReads(because: removal.isRemoved ? RemovalTracker.explanation : nil)
     tracker.tick()

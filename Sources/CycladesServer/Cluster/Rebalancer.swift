@@ -38,7 +38,7 @@ final class Rebalancer {
   private var isJoinWaitLogged = false
   /// Whether the map has listed this node at any time since it started.
   private var hasJoinedMap = false
-  private var deadNodes = DeadNodeDetector()
+  private var deadNodes = AwayMarker()
   private var standIns = StandIns()
   private var drainedLostAt: Instant?
   /// Since when all nodes have been connected, while the cluster has no origin ID.
@@ -203,7 +203,7 @@ final class Rebalancer {
     guard let grace = configuration.evictionGrace,
       leadsMap
     else {
-      deadNodes = DeadNodeDetector()
+      deadNodes = AwayMarker()
       return
     }
     let connected = Set(host.connectedPeers.map(\.rawValue))

@@ -12,7 +12,8 @@ extension StoreServerConfiguration {
 
   /// Takes the initial numbers of shards from the data folder, if that exists.
   package mutating func adoptShardsOfFolder() {
-    guard reactors > 0,
+    // An app's folder has other numbers there, and is refused when it is opened.
+    guard reactors > 0, (try? FolderKind.server.check(directory)) != nil,
       let stored = HostConfiguration.storedGroups(in: directory, reactors: reactors),
       stored.initialState > 0
     else { return }

@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesState
 import CycladesTransport
@@ -185,7 +186,8 @@ final class AppWorld: @unchecked Sendable {
       }
     }
     node.host.serveClients(
-      groupCount: options.shards ?? 1, ClientGateway.handler([node.calls], CommandCoder<Orders>()))
+      groupCount: options.shards ?? 1,
+      ClientGateway.handler([node.calls], CommandCoder<Orders>(), NodeServices()))
     nodes[replica.node] = node
   }
 

@@ -26,6 +26,31 @@ struct AppNode<State: ReplicatedState>: Sendable {
     try await sharded?.add(node, at: address)
   }
 
+  func voters() async throws -> [NodeID] {
+    if let replicated { return await replicated.voters() }
+    let shards: [ShardStatus] = try await sharded!.status()
+    return shards[1].members.sorted()
+  }
+
+  /// The fencing token of whichever `Replicated` leads.
+  static func token(among nodes: [AppNode]) async -> UInt64 {
+    let (tokens, found) = AsyncStream.makeStream(of: UInt64.self)
+    return await withTaskGroup { group in
+      for node in nodes {
+        group.addTask {
+          try? await node.replicated?.whileLeading { found.yield($0.value) }
+        }
+      }
+      defer { group.cancelAll() }
+      return await tokens.first { _ in true } ?? 0
+    }
+  }
+
+  func run() async throws {
+    try await replicated?.run()
+    try await sharded?.run()
+  }
+
   func stop() async {
     await replicated?.stop()
     await sharded?.stop()

@@ -53,6 +53,20 @@ private func expectError(
     try cluster.checkAllShards()
   }
 
+  @Test func aNodeIsRemovedWhileAnotherIsDead() throws {
+    let cluster = try ShardWorld(shards: 4, founders: [1, 2, 3, 4, 5])
+    let planned = cluster.placement(on: [1, 2, 3, 5])
+    try cluster.run(for: .seconds(1))
+    try #require(zip(cluster.holders, planned).contains { $1.subtracting($0) == [1] })
+    cluster.crash(1)
+    #expect(try cluster.change(.remove, of: 4, at: 5) == nil)
+    cluster.crash(4)
+    cluster.isLoaded = false
+    try cluster.checkAllShards()
+    try cluster.start(1)
+    try cluster.run(until: "the stand-ins are gone") { cluster.holders == planned }
+  }
+
   @Test func aDeadNodesShardsAreReplicatedElsewhereUntilItReturns() throws {
     let cluster = try ShardWorld(shards: 4, founders: [1, 2, 3, 4], evictionGrace: .seconds(3))
     func settle(on nodes: [NodeID]) throws {

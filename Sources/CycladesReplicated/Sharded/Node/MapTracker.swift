@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplication
 import CycladesState
@@ -19,6 +20,7 @@ final class MapTracker {
   private let logger: Logger
   private var evictions: Evictions
   private var registration: Registration
+  private var standIns = StandIns()
   private var isUpdating = false
   private var broadcast: (epoch: UInt64, at: Instant)?
   /// Since when all nodes have been connected, while the cluster has no ID.
@@ -68,10 +70,16 @@ final class MapTracker {
 
   /// The nodes that should hold a group: the planned ones, with stand-ins for those that are dead.
   func voters(of group: UInt32) -> [NodeID] {
-    evictions.voters(of: group, planned: plan.members[Int(group)])
+    voters(of: group, current: host.status(of: group).membership?.members ?? [])
+  }
+
+  func voters(of group: UInt32, current: [Member]) -> [NodeID] {
+    let planned = evictions.voters(of: group, planned: plan.members[Int(group)])
+    return standIns.voters(of: group, planned: planned, current: current, self)
   }
 
   private func updateEvictions() {
+    standIns.note(connected: host.reachableNodes, self, now: host.reactor.now)
     let before = evictions.evicted
     evictions.update(map, reachable: host.reachableNodes, now: host.reactor.now)
     for node in evictions.evicted where !before.contains(node) {
@@ -93,7 +101,8 @@ final class MapTracker {
       isUpdating = true
       refresh { [self] _ in isUpdating = false }
     } else if host.configuration.share.has(client.settings.mapGroup),
-      let command = registration.command(for: host.configuration.node, at: address, in: map)
+      let command = changeAfterRecovery() ?? registration.command(
+        for: host.configuration.node, at: address, in: map)
         ?? announcement ?? proposedOrigin()
     {
       isUpdating = true
@@ -117,6 +126,20 @@ final class MapTracker {
     return .announce(id: own.id, address: address)
   }
 
+  /// The command that gives this node the place of the lost one with its ID. On the map's leader, the
+  /// one that drains a lost node.
+  private func changeAfterRecovery() -> ShardMap.Command? {
+    let node = host.configuration.node
+    if host.replacesLostNode, let command = registration.rejoin(as: node, at: address, in: map) {
+      return command
+    }
+    guard let lost = host.vacantNodes.first(where: { map[$0]?.isLeaving == false }),
+      map.nodes.count(where: { !$0.isLeaving }) > client.settings.replicationFactor,
+      host.status(of: client.settings.mapGroup).role == .leader
+    else { return nil }
+    return .drain(id: lost.rawValue)
+  }
+
   /// On the map's leader: the command that gives the cluster its ID, when that is due. The ID keeps
   /// a founder that lost its folder from founding its shards again.
   private func proposedOrigin() -> ShardMap.Command? {
@@ -131,4 +154,14 @@ final class MapTracker {
     if host.reactor.now - since < Self.foundingTime { return nil }
     return .origin(host.origin ?? max(2, host.reactor.random()))
   }
+}
+
+extension MapTracker: StandInMap {
+  var nodeIDs: [NodeID] { map.nodes.map { NodeID($0.id) } }
+
+  func eligibleNodes(for group: UInt32) -> [NodeID] {
+    plan.preferences(of: group).filter { !evictions.evicted.contains($0) }
+  }
+
+  func zone(of node: NodeID) -> String { map[node]?.zone ?? "" }
 }

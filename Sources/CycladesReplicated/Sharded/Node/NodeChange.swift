@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplication
 import CycladesState
@@ -141,7 +142,9 @@ final class NodeChange {
     for group in unfinished {
       guard let obstacle = obstacle(reports[group]) else { continue }
       let since = blockedSince[group] ?? now
-      if now - since >= requestTimeout {
+      // A stand-in may yet take the place of an unreachable node.
+      let patience = requestTimeout + (reports[group] == nil ? .zero : StandIns.delay)
+      if now - since >= patience {
         return abandon("\(client.settings.name(of: group)) \(obstacle)")
       }
       blocked[group] = since
@@ -154,7 +157,9 @@ final class NodeChange {
   }
 
   private func obstacle(_ report: GroupReport?) -> String? {
-    guard let report else { return "has no leader; start a majority of its replicas" }
+    guard let report else {
+      return "has no leader; start a majority of its replicas, or call `recover` if they are lost"
+    }
     return report.unreachable.first.map {
       "waits for node \($0), which is not reachable; start or remove that node"
     }

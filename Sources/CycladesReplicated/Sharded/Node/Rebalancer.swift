@@ -41,8 +41,10 @@ final class Rebalancer {
   }
 
   private func dueSteps() -> [ShardMover.Step] {
-    mover.dueSteps(of: host.heldGroups, connected: host.reachableNodes) { group, _ in
-      tracker.voters(of: group).map { ShardMove.WantedMember(node: $0, votes: true) }
+    mover.dueSteps(of: host.heldGroups, connected: host.reachableNodes) { group, members in
+      tracker.voters(of: group, current: members).map {
+        ShardMove.WantedMember(node: $0, votes: true)
+      }
     }
   }
 
@@ -80,7 +82,7 @@ extension GroupReport {
     let status = host.status(of: group)
     guard let members = status.membership?.members else { return nil }
     let voters = members.filter(\.kind.votes).map(\.id)
-    let wanted = tracker.voters(of: group)
+    let wanted = tracker.voters(of: group, current: members)
     let awaited = wanted.filter { !voters.contains($0) }
     self.init(
       leader: host.configuration.node.rawValue, voters: voters.map(\.rawValue),

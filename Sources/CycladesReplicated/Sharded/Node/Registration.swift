@@ -6,6 +6,13 @@ struct Registration {
   var addsItself = false
   var zone: String?
   var weight: Double?
+  var hasRejoined = false
+
+  /// For a node that has taken the ID of a lost one: the command that undoes the removal of that one.
+  mutating func rejoin(as node: NodeID, at address: String, in map: ShardMap) -> ShardMap.Command? {
+    hasRejoined = hasRejoined || map[node]?.isLeaving == false
+    return hasRejoined ? nil : .add(id: node.rawValue, address: address, zone: zone, weight: weight)
+  }
 
   /// The next command for a confirmed map; `nil` if there is nothing to do now.
   mutating func command(for node: NodeID, at address: String, in map: ShardMap) -> ShardMap.Command?

@@ -9,7 +9,7 @@ import CycladesTransport
 struct Evictions {
   private let settings: ShardSettings
   private let grace: Duration?
-  private var unreachable = UnreachableNodes()
+  private var detector = DeadNodeDetector(needsMajority: false)
   private(set) var evicted: [NodeID] = []
   /// The plan without the evicted nodes, and the nodes that it was made for.
   private var substitute: (nodes: [ShardMap.Node], plan: ShardPlan)?
@@ -22,12 +22,10 @@ struct Evictions {
   mutating func update(_ map: ShardMap, reachable: Set<NodeID>, now: Instant) {
     guard let grace else { return }
     let staying = map.nodes.filter { !$0.isLeaving }
-    let missing = staying.map { NodeID($0.id) }.filter { !reachable.contains($0) }
-    // A node that misses most others is more likely the one at fault.
-    let suspects = 2 * missing.count <= staying.count ? missing : []
+    let dead = detector.dead(
+      among: staying.map { NodeID($0.id) }, reachable: reachable, now: now, grace: grace)
     let spareCount = max(0, staying.count - max(3, settings.replicationFactor))
-    evicted = Array(
-      unreachable.note(suspects, now: now, lasting: grace).sorted().prefix(spareCount))
+    evicted = Array((dead ?? []).sorted().prefix(spareCount))
     if evicted.isEmpty { return substitute = nil }
     let nodes = staying.filter { !evicted.contains(NodeID($0.id)) }
     if substitute?.nodes == nodes { return }

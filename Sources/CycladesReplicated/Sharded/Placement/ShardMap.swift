@@ -99,5 +99,21 @@ struct ShardMap: ReplicatedState, Codable, Equatable {
     }
   }
 
+  /// Drains the lost nodes in a recovery, however few remain.
+  mutating func giveUp(_ lost: Set<NodeID>, survivor: NodeID) {
+    for index in nodes.indices where lost.contains(NodeID(nodes[index].id)) {
+      nodes[index].isLeaving = true
+    }
+    // With other survivors, their groups may still have the lost nodes as members.
+    if nodes.allSatisfy({ NodeID($0.id) == survivor || lost.contains(NodeID($0.id)) }) {
+      nodes = [self[survivor] ?? Node(id: survivor.rawValue)]
+    }
+    if nodes.allSatisfy(\.isLeaving) {
+      for index in nodes.indices { nodes[index].isLeaving = lost.contains(NodeID(nodes[index].id)) }
+    }
+    // Beyond the copy of any other survivor, which may have seen later changes.
+    epoch += 1 << 32
+  }
+
   private func index(_ id: UInt32) -> Int? { nodes.firstIndex { $0.id == id } }
 }

@@ -6,10 +6,11 @@ import CycladesRing
 /// Shard *i* belongs on the ring's preference list for the key `shard-i`. A node that joins
 /// therefore replaces at most one replica of a shard, and one that leaves affects only its own.
 /// This function also gives the founding members, so it can never change.
-struct ShardPlan: Equatable {
+struct ShardPlan {
   /// By group, the nodes that should hold it, with the preferred leader first. The shards are
   /// followed by the group of the map.
   private(set) var members: [[NodeID]]
+  private let ring: Ring
 
   /// The replication factor of the map's group.
   static let mapReplicas = 5
@@ -22,12 +23,20 @@ struct ShardPlan: Equatable {
       try! builder.add(.init(id: String(node.id), weight: node.weight, zone: node.zone))
     }
     let ring = try! builder.build()
+    self.ring = ring
     func preferences(_ key: String, _ count: Int) -> [NodeID] {
       ring.preferenceList(of: key, count: count).map { NodeID(UInt32($0.id)!) }
     }
     members = (0..<shards).map { preferences("shard-\($0)", replicationFactor) }
     spreadLeaders(over: staying)
     members.append(preferences("map", max(Self.mapReplicas, replicationFactor)))
+  }
+
+  /// All nodes that stay, in the order in which they stand in for a group's planned ones.
+  func preferences(of group: UInt32) -> [NodeID] {
+    ring.preferenceList(of: "shard-\(group)", count: ring.members.count).map {
+      NodeID(UInt32($0.id)!)
+    }
   }
 
   /// Consistent hashing with bounded loads: a shard is led by its first preference, unless that

@@ -99,6 +99,7 @@ struct ShardSettings {
 
   /// Throws if a data folder was created with other settings.
   private func check(folder path: String) throws(ReplicationError) {
+    try FolderKind.sharded.check(path)
     guard let stored = HostConfiguration.stored(in: path) else { return }
     guard let other = Self(fingerprint: stored.initialState, founders: stored.founders ?? founders)
     else {

@@ -5,6 +5,7 @@ import CycladesTransport
 final class HostedApp {
   let upgrader: AppUpgrader
   let gate: ReleaseGate
+  let fence: LostNodeFence
   let encodings: EncodingScheduler
   private(set) var announcement: AppAnnouncement
   /// Those that began with another `FoundingSource`.
@@ -20,23 +21,16 @@ final class HostedApp {
   init(
     _ settings: AppSettings, groups: [RecoveredGroup], snapshots: [Slot], host: ReplicaHost
   ) throws(ReplicationError) {
-    guard let machine = host.makeMachine(0) as? any AppMachine else {
-      preconditionFailure("a host with AppSettings needs an AppMachine")
-    }
     self.host = host
     let isFolderNew = groups.allSatisfy(\.index.isEmpty) && snapshots.allSatisfy { $0 == 0 }
     gate = ReleaseGate(settings, isFolderNew: isFolderNew, host: host)
     upgrader = AppUpgrader(settings, gate: gate, host: host)
     encodings = EncodingScheduler(host)
     announcement = AppAnnouncement(version: settings.version)
-    let covered = (0..<settings.groupCount).map { group in
-      // The results of a state that is dropped or outvoted prove nothing.
-      let isVoid = groups[group].isDropped || OutvotedMarker(group: group, in: host.folder).exists
-      return isVoid ? Slot.max : snapshots[group]
-    }
+    fence = LostNodeFence(settings, isFolderNew: isFolderNew, host: host)
     history = try AppHistory(
-      settings, machine: machine, folder: host.folder, isFolderNew: isFolderNew,
-      covered: covered, reactor: host.reactor, logger: host.logger)
+      settings, machine: host.makeMachine(0), folder: host.folder, isFolderNew: isFolderNew,
+      groups: groups, snapshots: snapshots, reactor: host.reactor, logger: host.logger)
   }
 
   /// `nil` for a group that does not hold the app's state.
@@ -52,6 +46,7 @@ final class HostedApp {
       covered: host.snapshots.covered)
     upgrader.tick(now)
     gate.share()
+    fence.tick()
     firstSnapshots.tick(now, host.snapshots)
     encodings.tick(digesting: &history.digesting)
     announce()

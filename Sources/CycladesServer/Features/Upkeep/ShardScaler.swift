@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPaxos
 import CycladesReplication
 import CycladesStore

@@ -3,13 +3,10 @@ import CycladesOperations
 import CycladesStore
 import CycladesTransport
 
-/// Tracks how long nodes have been unreachable, on the leader of the cluster map.
-///
-/// Only that node decides, and only while it reaches a majority: then an unreachable node is more
-/// likely the one at fault. The decision is a change of the map, committed by a majority. A wrong
-/// one costs no safety, only the work of moving shards.
-struct DeadNodeDetector {
-  private var unreachable = UnreachableNodes()
+/// Marks dead nodes as away in the cluster map, and as back when they return. Only the map's leader
+/// does.
+struct AwayMarker {
+  private var detector = DeadNodeDetector(needsMajority: true)
   private var lastChangeAt: Instant?
 
   /// The minimum time between two changes, so that the first is applied before the next.
@@ -20,9 +17,9 @@ struct DeadNodeDetector {
     _ map: ClusterMap, own: UInt32, connected: Set<UInt32>, now: Instant, grace: Duration
   ) -> String? {
     let others = map.nodes.filter { $0.id != own }
-    let missing = others.map(\.id).filter { !connected.contains($0) }.map { NodeID($0) }
-    let dead = unreachable.note(missing, now: now, lasting: grace)
-    guard 2 * (connected.intersection(others.map(\.id)).count + 1) > map.nodes.count,
+    let reachable = Set(connected.union([own]).map { NodeID($0) })
+    guard
+      let dead = detector.dead(among: map.nodeIDs, reachable: reachable, now: now, grace: grace),
       lastChangeAt.map({ now - $0 >= Self.changeInterval }) ?? true
     else { return nil }
     for node in others {

@@ -1,31 +1,39 @@
-import CycladesOperations
-import CycladesPaxos
-import CycladesRing
-import CycladesStore
-import CycladesTransport
+package import CycladesPaxos
+package import CycladesTransport
+
+/// What the choice of stand-ins needs to know of a cluster's nodes.
+package protocol StandInMap {
+  var nodeIDs: [NodeID] { get }
+  /// All nodes that may get a replica of a group, in the order of the ring.
+  func eligibleNodes(for group: UInt32) -> [NodeID]
+  /// Empty for a node without a zone.
+  func zone(of node: NodeID) -> String
+}
 
 /// Chooses live nodes for the replicas that the plan gives to dead ones, so that a drain does not wait
 /// for the eviction of another node.
 ///
 /// A stand-in is an ordinary member. It is replaced when the planned node returns or the plan changes.
-struct StandIns {
+package struct StandIns {
   private var connected: Set<NodeID> = []
   private var unreachable = UnreachableNodes()
   private var dead: Set<NodeID> = []
 
   /// A node that is unreachable for less may be restarting.
-  private static let delay = Duration.seconds(3)
+  package static let delay = Duration.seconds(3)
+
+  package init() {}
 
   /// Records which of the map's nodes are connected, including this one.
-  mutating func note(connected: Set<NodeID>, _ map: ClusterMap, now: Instant) {
+  package mutating func note(connected: Set<NodeID>, _ map: some StandInMap, now: Instant) {
     self.connected = connected
-    let missing = map.nodes.map { NodeID($0.id) }.filter { !connected.contains($0) }
+    let missing = map.nodeIDs.filter { !connected.contains($0) }
     dead = unreachable.note(missing, now: now, lasting: Self.delay)
   }
 
   /// The voters that a group should have for now, in place of the planned ones.
-  func voters(
-    of group: UInt32, planned: [NodeID], current: [CycladesPaxos.Member], _ map: ClusterMap
+  package func voters(
+    of group: UInt32, planned: [NodeID], current: [Member], _ map: some StandInMap
   ) -> [NodeID] {
     let awaited = planned.filter { node in
       dead.contains(node) && !current.contains { $0.id == node && $0.kind.votes }
@@ -47,13 +55,12 @@ struct StandIns {
   }
 }
 
-extension ClusterMap {
+extension StandInMap {
   /// The other nodes that may hold a group, those in other zones than `holders` first.
-  func standIns(of group: UInt32, besides holders: [NodeID]) -> [NodeID] {
-    let others = (ring?.preferenceList(of: "shard-\(group)", count: eligibleCount) ?? [])
-      .map { NodeID(member: $0.id) }.filter { !holders.contains($0) }
-    let zones = Set(holders.compactMap { node($0.rawValue)?.zone }).subtracting([""])
-    func sharesZone(_ id: NodeID) -> Bool { zones.contains(node(id.rawValue)?.zone ?? "") }
+  package func standIns(of group: UInt32, besides holders: [NodeID]) -> [NodeID] {
+    let others = eligibleNodes(for: group).filter { !holders.contains($0) }
+    let zones = Set(holders.map(zone)).subtracting([""])
+    func sharesZone(_ id: NodeID) -> Bool { zones.contains(zone(of: id)) }
     return others.filter { !sharesZone($0) } + others.filter(sharesZone)
   }
 }

@@ -1,0 +1,36 @@
+public import CycladesReplicated
+import CycladesState
+
+extension ActorCluster {
+  /// Continues from a stopped node's data after a quorum is lost for good, or past the corrupt log of
+  /// a sole node. Stop all survivors, call it on each, and start them.
+  ///
+  /// **Acknowledged calls that this node lacks are lost.** The lost nodes are removed, and can rejoin
+  /// only with empty data folders. The call is idempotent, so repeat it after a crash.
+  ///
+  /// - Parameters:
+  ///   - configuration: As for `start`.
+  ///   - actors: As for `start`.
+  ///   - options: As for `start`; by default the layout and the app version of the data folder.
+  ///   - lost: The nodes whose data is gone, the same on all survivors; none for a corrupt log.
+  ///   - resetting: The report's `missingShards` that begin again without actors. Pass them on one
+  ///     survivor only.
+  /// - Returns: What may be lost, which is also logged.
+  /// - Throws: As `Sharded.recover` does.
+  @discardableResult
+  public static func recover(
+    _ configuration: ReplicatedConfiguration, actors: [any DurableActor.Type],
+    options: ActorOptions? = nil, lost: Set<NodeID>, resetting: [Int] = []
+  ) async throws(ReplicationError) -> RecoveryReport {
+    // A node that could not start afterwards must not give up the others.
+    try options?.validate()
+    try await ActorTypes(actors).checkMethods()
+    var versioned = configuration
+    versioned.appVersion = options?.appVersion ?? .max
+    return try await Sharded.recover(
+      ActorShard(), options?.shards, options?.replicationFactor, versioned, lost, resetting
+    ) { state, shardCount, milliseconds in
+      state.recover(shardCount: shardCount, now: milliseconds * 1_000_000)
+    }
+  }
+}

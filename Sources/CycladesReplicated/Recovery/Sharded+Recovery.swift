@@ -1,0 +1,135 @@
+import CycladesOperations
+public import CycladesPaxos
+import CycladesReplication
+import CycladesState
+public import CycladesStateMachine
+
+extension Sharded {
+  /// Continues the shards that have lost their quorum for good from a stopped node's copies, and those
+  /// with one replica past a corrupt log. Stop all survivors, call it on each, and start them.
+  ///
+  /// **Acknowledged commands that this node lacks are lost.** The lost nodes are removed, and can
+  /// rejoin only with empty data folders. The call is idempotent, so repeat it after a crash.
+  ///
+  /// - Parameters:
+  ///   - initial: As for `start`.
+  ///   - shards: As for `start`; by default that of the data folder.
+  ///   - replicationFactor: As for `start`; by default that of the data folder.
+  ///   - configuration: As for `start`.
+  ///   - lost: The nodes whose data is gone, the same on all survivors; none for a corrupt log.
+  ///   - resetting: The ``RecoveryReport/missingShards`` that begin again with the initial state. Pass
+  ///     them on one survivor only.
+  /// - Returns: What may be lost, which is also logged.
+  /// - Throws: With no data changed: `notDone` if a lost node answers or no quorum is lost, and
+  ///   `folderBusy` if the node runs.
+  @discardableResult
+  public static func recover(
+    _ initial: State, shards: Int? = nil, replicationFactor: Int? = nil,
+    _ configuration: ReplicatedConfiguration, lost: Set<NodeID>, resetting: [Int] = []
+  ) async throws(ReplicationError) -> RecoveryReport {
+    try await recover(initial, shards, replicationFactor, configuration, lost, resetting) {
+      _, _, _ in
+    }
+  }
+
+  /// - Parameter amend: Changes the state with which a shard continues, given the number of shards
+  ///   and the time in milliseconds since 1970.
+  package static func recover(
+    _ initial: State, _ shards: Int?, _ replicationFactor: Int?,
+    _ configuration: ReplicatedConfiguration, _ lost: Set<NodeID>, _ resetting: [Int],
+    amend: @escaping @Sendable (inout State, Int, UInt64) -> Void
+  ) async throws(ReplicationError) -> RecoveryReport {
+    try initial.checkInitial()
+    let resolved = try await configuration.resolved()
+    let stored = try FolderRecovery.settings(of: configuration.directory, .sharded)
+    let founders = stored.founders ?? resolved.founders
+    // `applied` refuses a folder without these settings.
+    let found = ShardSettings(fingerprint: stored.initialState, founders: founders)
+    let settings = ShardSettings(
+      shards: shards ?? found?.shards ?? 1,
+      replicationFactor: replicationFactor ?? found?.replicationFactor ?? 1, founders: founders)
+    var host = try settings.applied(
+      to: resolved.host(founders: settings.founders), appVersion: State.appVersion,
+      acceptsChangedResults: configuration.acceptsChangedResults)
+    host.share = HostShare(count: configuration.reactors)
+    let makeMachine = { @Sendable (group: UInt32) -> any StateMachine in
+      if group == settings.mapGroup { return TypedMachine(settings.foundingMap) }
+      let machine = TypedMachine(
+        initial, appVersion: 1, skipping: configuration.skippedCommands, cursor: TrapReport.cursor()
+      )
+      machine.releaseVersion = configuration.appVersion ?? State.appVersion
+      return machine
+    }
+    return try await FolderRecovery.run(
+      configuration, resolved, host, shards: settings.shards, lost: lost, makeMachine: makeMachine
+    ) { recovery in
+      try recovery.survey(settings)
+      for shard in Set(resetting).sorted() { try recovery.reset(shard, makeMachine) }
+      for group in recovery.assessment.groups(with: .goesOn) {
+        let machine = recovery[group].machine(of: group)
+        (machine as? TypedMachine<ShardMap>)?.amend {
+          $0.giveUp(lost, survivor: configuration.node)
+        }
+        guard let shard = machine as? TypedMachine<State> else { continue }
+        shard.amend { amend(&$0, settings.shards, recovery.time) }
+        if shard.runsAppCode { shard.effects.skipEventIndices() }
+      }
+    }
+  }
+}
+
+extension FolderRecovery {
+  /// Finds the other survivors and the missing shards, and decides which groups continue here.
+  fileprivate mutating func survey(_ settings: ShardSettings) throws(ReplicationError) {
+    let mapGroup = settings.mapGroup
+    let unheld = assessment.groups(with: .absent) + assessment.groups(with: .isLost)
+    let machine = unheld.contains(mapGroup) ? nil : self[mapGroup].machine(of: mapGroup)
+    let listed = (machine as? TypedMachine<ShardMap>)?.state.nodes ?? []
+    let addresses = Dictionary(uniqueKeysWithValues: listed.map { (NodeID($0.id), $0.address) })
+    try checkLostNodes(stored: addresses)
+    try checkNeed()
+    let known =
+      machine == nil ? self[0].knownNodes.subtracting(self[0].vacantNodes) : Set(addresses.keys)
+    let others = known.subtracting(report.lost + [report.node])
+    if !report.lost.isEmpty { report.otherSurvivors = others.sorted() }
+
+    // Survivors cannot compare their copies, so all choose by the same rule.
+    for group in assessment.groups {
+      guard case .hasOtherSurvivors(let holders) = group.fate else { continue }
+      let votes = group.membership.members.contains { $0.id == report.node && $0.kind.votes }
+      let chosen = votes ? min(report.node, holders[0]) : holders[0]
+      self[group.id].assign(group.id, to: chosen)
+    }
+    if others.isEmpty, machine == nil {
+      let map = ShardMap(founders: [report.node], replicationFactor: settings.replicationFactor)
+      try self[mapGroup].reset(mapGroup, to: TypedMachine(map))
+    }
+
+    // The plan as it was before an earlier call drained the lost nodes.
+    var nodes = listed
+    for index in nodes.indices { nodes[index].isLeaving = false }
+    let plan =
+      nodes.isEmpty
+      ? nil
+      : ShardPlan(nodes, shards: settings.shards, replicationFactor: settings.replicationFactor)
+    report.missingShards = unheld.filter { $0 != mapGroup }.map { Int($0) }.sorted().filter {
+      others.isEmpty || plan?.members[$0].contains(where: others.contains) == false
+    }
+  }
+
+  fileprivate mutating func reset(_ shard: Int, _ makeMachine: (UInt32) -> any StateMachine)
+    throws(ReplicationError)
+  {
+    guard let index = report.missingShards.firstIndex(of: shard) else {
+      // An earlier call has reset it.
+      let shards = assessment.groups.dropLast()
+      if shards.contains(where: { $0.id == shard && $0.fate == .isAlone }) { return }
+      throw refusal(
+        .badConfiguration,
+        "`resetting` has shard \(shard), but the missing shards are \(report.missingShards)")
+    }
+    let group = UInt32(report.missingShards.remove(at: index))
+    try self[group].reset(group, to: makeMachine(group))
+    report.resetShards.append(shard)
+  }
+}
