@@ -1,5 +1,6 @@
 import CycladesTransport
 import Foundation
+import Logging
 import Testing
 
 @testable import CycladesActors
@@ -42,6 +43,7 @@ extension LoopbackNodes {
     #expect(try await slow == 1)
     #expect(try await client.tillKeys() == ["a", "slow"])
     #expect(try await client.nodes() == [1, 2, 3])
+    #expect(try await client.status().nodes.count == 3 && client.isReady)
     await #expect(throws: ReplicationError.self) { try await client.remove(3) }
     await #expect(throws: ReplicationError.self) { try await client.leave() }
     let garbage = try await clusters[0].answer(client: [1, 2, 3])
@@ -53,6 +55,28 @@ extension LoopbackNodes {
     for cluster in [client] + clusters { await cluster.stop() }
     let error = await #expect(throws: ActorError.self) { try await client.till().sell("tea") }
     #expect(error?.code == .interrupted && error?.outcome == .notDone)
+  }
+
+  @Test func keysSurviveARestoreIntoOtherShards() async throws {
+    let folder = NSTemporaryDirectory() + "cyclades-keys-\(UUID())"
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let nodes = try LoopbackNodes()
+    for (shards, backup) in [(2, nil), (3, folder + "/backup")] {
+      var configuration = ReplicatedConfiguration(
+        cluster: "test", node: 1, peers: [1: "127.0.0.1:\(nodes.ports[0])"],
+        directory: "\(folder)/\(shards)")
+      configuration.logger.logLevel = .critical
+      nodes.options.shards = shards
+      let node = try await ActorCluster.start(
+        configuration, actors: [Till.self], options: nodes.options, restoringFrom: backup)
+      let client = try await nodes.connect()
+      for till in (0..<10).map({ client.till("\($0)") }) {
+        #expect(try await client.withIdempotencyKey("k") { try await till.sell("\(shards)") } == 1)
+        #expect(try await till.receipts() == ["2"])
+      }
+      if backup == nil { try await client.backUp(to: folder + "/backup") }
+      for cluster in [client, node] { await cluster.stop() }
+    }
   }
 
   @Test(arguments: [true, false]) func callsTakeEffectOnceWhileEachNodeFails(pauses: Bool)

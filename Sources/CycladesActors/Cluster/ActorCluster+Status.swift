@@ -8,9 +8,9 @@ extension ActorCluster {
   ///
   /// It becomes true when the node has caught up and votes in all its groups. It is false while one
   /// of them has no leader or quorum, after the node's removal, and from the beginning of a stop.
-  /// A client is ready until it is stopped.
+  /// A client is ready while it is connected to a node.
   public var isReady: Bool {
-    if let client { return !client.link.isClosed }
+    if let client { return client.link.isConnected }
     return backend.sharded?.isReady ?? runtimes.allSatisfy(\.isRunning)
   }
 

@@ -14,6 +14,10 @@ extension ActorCluster {
   public func update(
     _ node: NodeID, zone: String? = nil, weight: Double? = nil, timeout: Duration = .seconds(600)
   ) async throws(ReplicationError) {
+    guard client == nil else {
+      throw ReplicationError(
+        .notDone, "a client cannot update a node: call this on any node (not done)")
+    }
     guard let sharded = backend.sharded else {
       throw ReplicationError(.notDone, "only a cluster with data folders has nodes (not done)")
     }

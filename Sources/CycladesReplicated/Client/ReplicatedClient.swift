@@ -45,7 +45,7 @@ public struct ReplicatedClientConfiguration: Sendable {
 /// It uses one node at a time, and sends its pending calls to another if that one fails. A command
 /// is applied once however often it is sent.
 public final class ShardedClient<State: ReplicatedState>: Sendable {
-  private let link: ClientLink
+  let link: ClientLink
   private let coder = CommandCoder<State>()
   private let keys = Mutex(CallKeys(random: .random(in: 0 ... .max)))
 
@@ -135,7 +135,7 @@ extension ShardedClient where State: QueryableState {
 ///
 /// It fails over as a ``ShardedClient`` does.
 public final class ReplicatedClient<State: ReplicatedState>: Sendable {
-  private let client: ShardedClient<State>
+  let client: ShardedClient<State>
 
   private init(_ client: ShardedClient<State>) { self.client = client }
 

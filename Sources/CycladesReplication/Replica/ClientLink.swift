@@ -10,6 +10,7 @@ package final class ClientLink: CallSink {
   private let thread: ReactorThread
   private let dialer: Confined<ClientDialer>
   private let hasClosed = Atomic(false)
+  private let readiness: Lock<Bool>
   /// The number of groups that the cluster serves.
   package let groupCount: Int
 
@@ -37,6 +38,7 @@ package final class ClientLink: CallSink {
     } catch {
       throw ReplicationError(.ioFailed, "\(error)")
     }
+    readiness = dialer.value.readiness
     switch await greetings.first(where: { _ in true }) ?? .failure(.cancelled) {
     case .success(let count): groupCount = count
     case .failure(let error):
@@ -49,6 +51,8 @@ package final class ClientLink: CallSink {
   deinit { beginClose() }
 
   package var isClosed: Bool { hasClosed.load(ordering: .relaxed) }
+  /// Whether a node has accepted the current connection.
+  package var isConnected: Bool { readiness.withLock { $0 } }
   package var allRunCurrentRelease: Bool { false }
 
   package func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
@@ -128,7 +132,9 @@ final class ClientDialer: Endpoint {
   private let resolver: NameResolver
   private var greeting: (deadline: Instant, done: (Result<Int, ReplicationError>) -> Void)?
   private var connection: ConnectionID?
-  private var isReady = false
+  private var isReady = false { didSet { readiness.withLock { $0 = isReady } } }
+  /// `isReady`, for other threads.
+  let readiness = Lock(false)
   private var isClosed = false
   private var current = 0
   /// Since when the node has owed a frame.
