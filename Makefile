@@ -60,7 +60,7 @@ API_BASELINE ?= 06f5d56c
 # These do not check durability, and on a disk they would mostly wait for fsync.
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
-CHECKS := actors allocations applications backup bugs chart clients compile-benchmarks compile-parquet \
+CHECKS := actors allocations app-backups applications backup bugs chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sharding sizes soak tables test-bench test-runner \
@@ -151,9 +151,9 @@ macros: built-tests ## Test the codecs that @FastCodable generates, and its diag
 long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator with SEED_BLOCKS x 100 seeds.
 	@# One test runs all seeds of the actors, which take about eight seconds of CPU time each.
 	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) CYCLADES_ACTOR_SEEDS=$(NIGHTLY_SEEDS) \
-	  CYCLADES_PROGRESS_SEEDS=$(NIGHTLY_SEEDS) \
+	  CYCLADES_PROGRESS_SEEDS=$(NIGHTLY_SEEDS) CYCLADES_BACKUP_SEEDS=$(NIGHTLY_SEEDS) \
 	  $(RUN_TESTS) --timeout $$((1800 + 16 * $(NIGHTLY_SEEDS))) --filter ActorSimulationTests --filter ShapeTests \
-	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
+	  --filter '$(NIGHTLY_TESTS)' --filter BackupSimulationTests --filter CycladesMapReduceTests.CoordinatorTests
 	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"
 
 .PHONY: lint
@@ -214,6 +214,11 @@ fencing: build built-examples ## Check fencing tokens while leaders and lock hol
 actors: built-examples ## Check durable actors while their processes are killed or paused FAULTS times, and a subscriber.
 	python3 Tests/Actors/processes.py $(EXAMPLES)/ActorWorker --faults $(FAULTS)
 	PYTHONPATH=Tests/Fencing python3 Tests/Actors/crashes.py $(EXAMPLES)/ActorWorker
+
+.PHONY: app-backups
+app-backups: build built-examples ## Back up actors amid kills and restore them, also through S3; ARGS="--backups 3".
+	@.ci/setup moto "$(TOOLS)/moto"
+	"$(TOOLS)/moto/bin/python3" Tests/Actors/backups.py $(EXAMPLES)/ActorWorker .build/release/cyclades $(ARGS)
 
 .PHONY: vectors
 vectors: tools ## Check the golden vectors of placement against PyPI's xxhash and uhashring.
@@ -286,7 +291,7 @@ upgrade-test: tools build built-examples ## Upgrade servers and actor nodes of e
 # What takes too long for CI, or runs there only briefly. Two steps run at a time: first the simulators, whose
 # schedules differ after almost any change, and then the longest.
 NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test dependent allocations bugs redis-tests \
-  simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors chart engines \
+  simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors app-backups chart engines \
   crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench operating jobs \
   sharding rdb-files macros test-runner compile-benchmarks interfaces
 
@@ -510,7 +515,7 @@ bench-tools:
 .PHONY: built-benchmarks
 built-benchmarks: setup
 	for product in bench-ring bench-transport paxos-raw paxos-replica large-state store-client store-latency \
-	  mapreduce-jobs ladder; do \
+	  mapreduce-jobs ladder actor-backup; do \
 	  $(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
 	    --product $$product $(BUILD_FLAGS); \
 	done

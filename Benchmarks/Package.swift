@@ -64,6 +64,14 @@ let package = Package(
     .executableTarget(
       name: "store-client", dependencies: [.product(name: "CycladesClient", package: "cyclades")],
       path: "store-client", swiftSettings: settings),
+    // What suite/backup_part.py starts three of.
+    .executableTarget(
+      name: "actor-backup",
+      dependencies: [
+        .product(name: "CycladesActors", package: "cyclades"),
+        .product(name: "Logging", package: "swift-log"),
+      ],
+      path: "actor-backup", swiftSettings: settings),
     // What suite/swift_parts.py starts three of.
     .executableTarget(
       name: "large-state",

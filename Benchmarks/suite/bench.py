@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import backup_part
 import ladder_part
 import library_parts
 import parquet_part
@@ -44,6 +45,7 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "paxos": (library_parts.paxos, "Three durable replicas without the store; 64 clients, 64-byte values."),
     "ladder": (ladder_part.measure, "One update at each layer, on three durable nodes; CPU time includes the callers."),
     "state": (swift_parts.large_states, "Three replicas of 200-byte Codable records take a snapshot each, under writes."),
+    "backup": (backup_part.measure, "Three nodes with 32 shards of actors are backed up, under writes from 16 tasks."),
     "client": (library_parts.client, "800 commands in flight to one node: 800 tasks, or 50 pipelines of 16."),
     "mapreduce": (
         library_parts.mapreduce,
@@ -145,7 +147,7 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            judged = (store_parts, scaling_part, swift_parts, ladder_part, parquet_part)
+            judged = (store_parts, scaling_part, swift_parts, ladder_part, parquet_part, backup_part)
             run.targets = [one for part in judged for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())

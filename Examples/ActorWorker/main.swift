@@ -4,6 +4,7 @@
 //   ActorWorker node - - -                 the same, configured by the environment
 //   ActorWorker faulty ID FOLDER PORTS     crashes as its input says; see Faulty.swift
 //   ActorWorker backlog - - -              fills mailboxes as its input says; see Backlog.swift
+//   ActorWorker backups ID FOLDER PORTS    takes and restores backups; see Backups.swift
 //   ActorWorker source ID FOLDER PORTS     emits as many events as each line of its input says
 //   ActorWorker subscriber AFTER - PORTS   prints the events after a position
 import CycladesActors
@@ -114,6 +115,14 @@ if words[1] == "subscriber" {
   for try await event in client.events(Numbered.self, after: EventPosition(words[2])) {
     report("event \(event.position) \(event.value.number)")
   }
+}
+
+if words[1] == "backups" {
+  do { try await serveBackups(node: Int(words[2])!, folder: words[3], addresses: addresses) } catch
+  {
+    report("answer \(error)")
+  }
+  exit(0)
 }
 
 var configuration: ReplicatedConfiguration

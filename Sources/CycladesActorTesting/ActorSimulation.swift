@@ -116,7 +116,13 @@ public final class ActorSimulation: @unchecked Sendable {
 
     var now: Duration { simulation.now }
     func randomID() -> UInt64 { simulation.random.next() }
-    func sleep(for duration: Duration) async { await simulation.sleep(for: duration) }
+
+    /// It often oversleeps, so that the holds of other shards expire.
+    func sleep(for duration: Duration) async {
+      let delay = simulation.random(in: 0..<3) == 0 ? simulation.random(in: 40..<120) : 0
+      await simulation.sleep(for: duration + .milliseconds(delay))
+    }
+
     func offload<Value>(_ body: @escaping @Sendable () throws -> Value) throws -> Value {
       try body()
     }

@@ -6,7 +6,7 @@ import Glibc
 package struct BackupCoordinator: Sendable {
   package typealias Progress = @Sendable (_ completedShards: Int, _ byteCount: Int) -> Void
 
-  /// A planted bug: the shards are captured without a hold or a confirmation.
+  /// A planted bug: a cut counts although a shard has changed after its hold expired.
   package var skipsConfirmation = false
   private let leaders: ShardLeaders
   /// A client has a node make the cut, so that its distance does not prolong the hold.
@@ -108,8 +108,9 @@ package struct BackupCoordinator: Sendable {
   }
 
   private func cut(_ attempt: CutAttempt) async throws -> [BackupQuery.Capture]? {
-    if skipsConfirmation { return try await attempt.capture(leaders, lease: 0) }
-    guard let link else { return try await attempt.run(leaders) }
+    guard let link else {
+      return try await attempt.run(leaders, skipsConfirmation: skipsConfirmation)
+    }
     let reply = try await link.ask(.backup, StateCodec.codable().encode(attempt))
     return try StateCodec<[BackupQuery.Capture]?>.codable().decode(reply)
   }

@@ -11,18 +11,18 @@ struct CutAttempt: Codable {
   let lease: Int
 
   /// `nil` if a shard has changed, or has another leader.
-  func run(_ leaders: ShardLeaders) async throws -> [BackupQuery.Capture]? {
+  func run(_ leaders: ShardLeaders, skipsConfirmation: Bool = false) async throws -> [BackupQuery
+    .Capture]?
+  {
     guard leaders.shards.count > 1 else { return try await capture(leaders, lease: 0) }
     // No shard is held while another elects a leader.
     _ = try await leaders.askAll { _ in .probe }
-    guard let captures = try await capture(leaders, lease: lease),
-      try await leaders.askAll({ .confirm(capture: captures[$0].id) }) != nil
-    else { return nil }
-    return captures
+    guard let captures = try await capture(leaders, lease: lease) else { return nil }
+    let isConfirmed = try await leaders.askAll { .confirm(capture: captures[$0].id) } != nil
+    return isConfirmed || skipsConfirmation ? captures : nil
   }
 
-  /// The first round alone.
-  func capture(_ leaders: ShardLeaders, lease: Int) async throws -> [BackupQuery.Capture]? {
+  private func capture(_ leaders: ShardLeaders, lease: Int) async throws -> [BackupQuery.Capture]? {
     try await leaders.askAll { _ in .capture(backup: backup, lease: lease) }?
       .map { try StateCodec.codable().decode($0) }
   }

@@ -1,0 +1,47 @@
+import CycladesActors
+import Foundation
+
+/// A node for Tests/Actors/backups.py. Its environment has FOUNDERS and SHARDS, and may have RESTORE
+/// and CERTIFICATES. It answers `open`, `load`, `backup FOLDER` and `audit`.
+func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
+  let environment = ProcessInfo.processInfo.environment
+  let founders = Int(environment["FOUNDERS"]!)!
+  let peers = Set(Array(1...founders) + [node]).map { (NodeID(UInt32($0)), addresses[$0 - 1]) }
+  var configuration = ReplicatedConfiguration(
+    cluster: "bank", node: NodeID(UInt32(node)), peers: .init(uniqueKeysWithValues: peers),
+    directory: folder)
+  configuration.isJoining = node > founders
+  configuration.reactors = 2 - node % 2
+  configuration.tls = try environment["CERTIFICATES"].map {
+    try TLS(certificate: "\($0)/node.pem", key: "\($0)/node.key", roots: "\($0)/roots.pem")
+  }
+  var options = ActorOptions()
+  options.shards = Int(environment["SHARDS"]!)!
+  let cluster = try await ActorCluster.start(
+    configuration, actors: [Account.self], options: options, restoringFrom: environment["RESTORE"])
+  while let words = await nextLine()?.split(separator: " ", maxSplits: 1) {
+    do {
+      switch words[0] {
+      case "open": try await open(Int(words[1])!, in: cluster)
+      case "load": for _ in 0..<8 { Task { await moveMoney(cluster) } }
+      case "backup": try await cluster.backUp(to: String(words[1]))
+      default: try await audit(cluster)
+      }
+      report("answer done")
+    } catch {
+      report("answer \(error)")
+    }
+  }
+}
+
+/// Stores the first accounts, by a transfer from each.
+private func open(_ count: Int, in cluster: ActorCluster) async throws {
+  try await withThrowingDiscardingTaskGroup { group in
+    for key in 0..<count {
+      group.addTask {
+        _ = try await cluster.actor(Account.self, "\(key)")
+          .transfer("\"first\"\n\(key)", amount: 1, to: "\((key + 1) % count)")
+      }
+    }
+  }
+}
