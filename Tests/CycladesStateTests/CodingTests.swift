@@ -227,6 +227,18 @@ struct CodingTests {
         == .notDone)
   }
 
+  @Test("an actor's arguments and states nest no deeper than release 0.3.0 decodes")
+  func depthInActors() throws {
+    struct Tree: Codable { var children: [Tree] = [] }
+    let deepest = (1..<50).reduce(Tree()) { tree, _ in Tree(children: [tree]) }
+    _ = try SmallBytes(encoding: deepest)
+    try StateCodec.codable().withBytes(of: deepest, referring: .none) { _, _ in }
+    #expect(throws: StateCodingError.self) { try SmallBytes(encoding: [deepest]) }
+    #expect(throws: StateCodingError.self) {
+      try StateCodec.codable().withBytes(of: [deepest], referring: .none) { _, _ in }
+    }
+  }
+
   @Test func damagedBytesNeverTrap() throws {
     let good = try encoded(Everything())
     func fails(_ bytes: some Sequence<UInt8>) -> Bool {

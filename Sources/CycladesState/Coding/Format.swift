@@ -31,7 +31,8 @@
   static let treeElementsMax = 32
 
   static let tooDeep =
-    "it is nested more than \(depthMax) levels deep, or \(commandDepthMax) levels in a command"
+    "it is nested more than \(depthMax) levels deep, or \(commandDepthMax) levels in a command "
+    + "or an actor"
   static let tooLarge = "it exceeds 1 GiB; keep its parts in a dictionary, a set or a long array"
 }
 

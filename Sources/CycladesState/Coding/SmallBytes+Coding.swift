@@ -22,7 +22,11 @@ extension SmallBytes: FastCodable {
 
 extension StateCodec {
   package func bytes(of value: Value) throws -> SmallBytes {
-    try withBytes(of: value) { SmallBytes(copying: $0) }
+    try FastEncoder.lend { encoder in
+      encoder.limitDepthToCommand()
+      try write(value, &encoder)
+      return encoder.withBytes { SmallBytes(copying: $0) }
+    }
   }
 }
 

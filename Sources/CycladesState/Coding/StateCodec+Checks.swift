@@ -29,7 +29,8 @@ extension StateCodec {
   }
 
   @usableFromInline func readFresh(_ bytes: RawSpan) throws(StateCodingError) -> Value {
-    do { return try read(bytes, .init(dropped: dropped ?? [], isFresh: true)) } catch {
+    let mode = dropped.map { TreeDecoder.Mode.custom(.init(dropped: $0, isFresh: true)) } ?? .fresh
+    do { return try read(bytes, mode) } catch {
       throw StateCodingError(error)
     }
   }

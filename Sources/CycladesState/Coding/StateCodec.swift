@@ -15,7 +15,7 @@ public struct StateCodec<Value>: Sendable {
   @usableFromInline let write: @Sendable (Value, inout FastEncoder) throws -> Void
   /// Set for a `FastCodable` type. It returns `nil` for bytes that only `read` understands.
   @usableFromInline var fastRead: (@Sendable (RawSpan) -> Value?)?
-  let read: @Sendable (RawSpan, TreeDecoder.Options?) throws -> Value
+  let read: @Sendable (RawSpan, TreeDecoder.Mode) throws -> Value
   package var dropped: Set<String>?
   /// Whether every value is known to survive encoding and decoding.
   package private(set) var isLossless = false
@@ -60,7 +60,8 @@ public struct StateCodec<Value>: Sendable {
     let isPlain = dropped == nil && spareCapacity == nil
     do {
       return try read(
-        bytes, isPlain ? nil : .init(dropped: dropped ?? [], spareCapacity: spareCapacity))
+        bytes,
+        isPlain ? .strict : .custom(.init(dropped: dropped ?? [], spareCapacity: spareCapacity)))
     } catch {
       throw StateCodingError(error)
     }
@@ -80,7 +81,7 @@ public struct StateCodec<Value>: Sendable {
   }
 
   @usableFromInline func readKnownFields(_ bytes: RawSpan) throws(StateCodingError) -> Value {
-    do { return try read(bytes, .init(dropped: nil)) } catch { throw StateCodingError(error) }
+    do { return try read(bytes, .knownFields) } catch { throw StateCodingError(error) }
   }
 }
 
@@ -140,8 +141,8 @@ extension StateCodec where Value: Codable & SendableMetatype {
   ) {
     self.write = write
     self.fastRead = fastRead
-    read = { bytes, options in
-      try TreeDecoder.pool.lend { try $0.value.decode(Value.self, from: bytes, options) }
+    read = { bytes, mode in
+      try TreeDecoder.pool.lend { try $0.value.decode(Value.self, from: bytes, mode) }
     }
   }
 }

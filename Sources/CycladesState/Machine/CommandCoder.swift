@@ -101,7 +101,7 @@ public import Synchronization
     do {
       return try FastEncoder.lend { encoder in
         encoder.append(bitsOf: (Self.marker, Self.version))
-        encoder.depth = Format.depthMax - Format.commandDepthMax
+        encoder.limitDepthToCommand()
         try commands.write(command, &encoder)
         return try encoder.withBytes { bytes in
           _ = try commands.decodeFresh(bytes.extracting(droppingFirst: 2))

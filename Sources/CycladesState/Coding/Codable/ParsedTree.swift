@@ -54,10 +54,47 @@ struct ParsedTree {
 
   /// Parses the value at the start of `input` into node 0, and returns the offset after it.
   func parseRoot(depth: Int) throws(StateCodingError) -> Int {
+    if depth < Format.depthMax, let end = input.withBytes(parseFlatRecord) { return end }
+    nodes.truncate(to: 0)
     nodes.append(Node(parent: -1))
     var offset = 0
     try parse(0, &offset, depth: depth)
     return offset
+  }
+
+  /// A shortcut for the commonest command: a small record of integers, booleans and short strings.
+  /// Returns `nil` for anything else, and leaves errors to the general parser.
+  @inline(__always) private func parseFlatRecord(_ bytes: RawSpan) -> Int? {
+    guard bytes.byte(at: 0) == Format.Tag.record.rawValue, let count = bytes.byte(at: 1),
+      count <= Format.treeElementsMax
+    else { return nil }
+    nodes.append(Node(value: 1, count: Int(count), parent: -1, tag: .record))
+    var offset = 2
+    var previous = 0..<0
+    for _ in 0..<count {
+      guard let length = bytes.byte(at: offset), length < 0x80 else { return nil }
+      var node = Node(nameStart: offset &+ 1, nameEnd: offset &+ 1 &+ Int(length), parent: 0)
+      guard let tag = bytes.byte(at: node.start).flatMap(Format.Tag.init),
+        previous.count < length || input.compare(previous, node.name) < 0
+      else { return nil }
+      node.tag = tag
+      offset = node.start &+ 1
+      switch tag {
+      case .null, .false, .true: break
+      case .unsigned, .negative:
+        guard let value = try? varint(&offset, of: 0) else { return nil }
+        node.value = value
+      case .string, .bytes:
+        guard let size = bytes.byte(at: offset), size < 0x80 else { return nil }
+        node.value = UInt64(truncatingIfNeeded: offset &+ 1)
+        node.count = Int(size)
+        offset &+= 1 &+ node.count
+      default: return nil
+      }
+      previous = node.name
+      nodes.append(node)
+    }
+    return offset <= bytes.byteCount ? offset : nil
   }
 
   @inline(__always)
@@ -196,6 +233,11 @@ struct ParsedTree {
           value: UInt64(input[index]), nameStart: index - bytes.lowerBound, parent: Int32(list),
           tag: .unsigned, use: .read))
     }
+  }
+
+  /// Whether every node was read, and none hides children.
+  @inline(__always) var isAllRead: Bool {
+    (0..<nodes.count).allSatisfy { nodes[$0].isRead && !nodes[$0].isCollapsed }
   }
 
   /// Whether all below a node was read, which is then remembered.

@@ -15,8 +15,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   private let reference: Immortal<TreeDecoder>
   /// How deep `init(from:)` calls are nested.
   private let callDepth = Immortal<Int> { _ in 0 }
-  /// `nil` for the defaults.
-  private let options = Immortal<Options?> { _ in nil }
+  private let mode = Immortal<Mode> { _ in .strict }
   /// Set once a collapsed collection has failed to decode. Its own `init(from:)` then has the last word.
   private let expandsAll = Immortal<Bool> { _ in false }
   private let collectionTypes = ConformanceCache<any DecodableCollection.Type>()
@@ -38,12 +37,27 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     var resolver: (any ReferenceResolver)?
   }
 
+  /// `Options` in one word. Copying them for each small value would cost as much as decoding a field.
+  enum Mode {
+    case strict, fresh, knownFields
+    indirect case custom(Options)
+  }
+
+  @inline(__always) private var options: Options {
+    switch mode.value {
+    case .strict: Options(dropped: [])
+    case .fresh: Options(dropped: [], isFresh: true)
+    case .knownFields: Options(dropped: nil)
+    case .custom(let options): options
+    }
+  }
+
   init(_ reference: Immortal<TreeDecoder>) { self.reference = reference }
 
   @inline(__always) func decode<Value: Decodable>(
-    _ type: Value.Type, from bytes: RawSpan, _ given: Options?
+    _ type: Value.Type, from bytes: RawSpan, _ given: Mode
   ) throws(StateCodingError) -> Value {
-    if given != nil { options.value = given }
+    mode.value = given
     defer { reset() }
     return try tree.input.viewing(bytes) { () throws(StateCodingError) in
       guard try tree.parseRoot(depth: 0) == tree.input.count else {
@@ -69,7 +83,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   func decode<Value: Decodable>(
     _ type: Value.Type, atStartOf bytes: RawSpan, depth: Int, end: inout Int
   ) throws(StateCodingError) -> Value {
-    options.value = Options(dropped: [], isFresh: true)
+    mode.value = .fresh
     defer { reset() }
     return try tree.input.viewing(bytes) { () throws(StateCodingError) in
       end = try tree.parseRoot(depth: depth)
@@ -81,7 +95,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   private func decodeRoot<Value: Decodable>(_ type: Value.Type) throws(StateCodingError) -> Value {
     let value: Value
     do { value = try decode(type, at: 0) } catch { throw explain(error) }
-    try finish(from: 0)
+    if !tree.isAllRead { try finish(from: 0) }
     return value
   }
 
@@ -91,7 +105,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     unknownKeys.removeAll()
     expandsAll.value = false
     conversions.value = .off
-    if options.value != nil { options.value = nil }
+    mode.value = .strict
   }
 
   // MARK: Values
@@ -119,6 +133,19 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   }
 
   private func composite<Value: Decodable>(_ type: Value.Type, _ node: Int) throws -> Value {
+    let stored = tree.nodes[node]
+    if case .custom = mode.value { return try otherComposite(type, node) }
+    guard stored.tag != .bytes, !stored.isCollapsed, conversions.value != .on else {
+      return try otherComposite(type, node)
+    }
+    let depth = try enter(node)
+    defer { callDepth.value = depth }
+    return try initialize(type, node, depth: depth)
+  }
+
+  /// Out of line, because its optional and array types need lookups of metadata on entry.
+  @inline(never)
+  private func otherComposite<Value: Decodable>(_ type: Value.Type, _ node: Int) throws -> Value {
     if type == [UInt8].self, tree.nodes[node].tag == .bytes {
       return identityCast(tree.input.array(tree.nodes[node].contents))
     }
@@ -130,38 +157,49 @@ struct TreeDecoder: PooledCoder, ~Copyable {
       defer { conversions.value = .on }
       if let value = try? composite(type, node) as Value { return value }
     }
+    let depth = try enter(node)
+    defer { callDepth.value = depth }
+    if tree.nodes[node].isCollapsed { return enlarged(try large(type, node)) }
+    let value = try initialize(type, node, depth: depth)
+    return options.spareCapacity == nil ? value : enlarged(value)
+  }
+
+  /// Notes that a node's `init(from:)` begins, and returns the depth of its caller.
+  @inline(__always) private func enter(_ node: Int) throws -> Int {
     let depth = callDepth.value
     guard depth < Format.callDepthMax else { throw corrupt(node, Format.tooDeep) }
     calls.truncate(to: depth)
     calls.append(node)
     callDepth.value = depth + 1
-    defer { callDepth.value = depth }
-    if tree.nodes[node].isCollapsed { return enlarged(try large(type, node)) }
-    let value = try initialize(type, node)
-    calls.truncate(to: depth)
-    return options.value?.spareCapacity == nil ? value : enlarged(value)
+    return depth
   }
 
   @inline(__always)
-  private func initialize<Value: Decodable>(_ type: Value.Type, _ node: Int) throws -> Value {
-    let decoder = NodeDecoder(coder: reference, node: node)
-    let value = try Value(from: decoder)
-    if !tree.consumeIfRead(node), options.value?.isTrial != true, try unread.exist(below: node),
-      let value = value as? any Encodable
-    {
-      try unread.account(for: value, at: node) {
-        // Ignores unread fields, which would decode each nested value twice again.
-        let own = options.value
-        options.value = Options(dropped: nil, isTrial: true, resolver: own?.resolver)
-        defer { options.value = own }
-        return try? Value(from: decoder) as? any Encodable
-      }
-    }
+  private func initialize<Value: Decodable>(_ type: Value.Type, _ node: Int, depth: Int) throws
+    -> Value
+  {
+    let value = try Value(from: NodeDecoder(coder: reference, node: node))
+    if !tree.consumeIfRead(node) { try accountForUnread(in: value, at: node) }
+    calls.truncate(to: depth)
     return value
   }
 
+  @inline(never) private func accountForUnread<Value: Decodable>(in value: Value, at node: Int)
+    throws
+  {
+    guard !options.isTrial, try unread.exist(below: node), let value = value as? any Encodable
+    else { return }
+    try unread.account(for: value, at: node) {
+      // Ignores unread fields, which would decode each nested value twice again.
+      let own = mode.value
+      mode.value = .custom(Options(dropped: nil, isTrial: true, resolver: options.resolver))
+      defer { mode.value = own }
+      return try? Value(from: NodeDecoder(coder: reference, node: node)) as? any Encodable
+    }
+  }
+
   private var unread: UnreadFields {
-    let options = options.value ?? Options(dropped: [])
+    let options = options
     return UnreadFields(
       tree: tree, dropped: options.dropped, isFresh: options.isFresh,
       referenceScope: options.resolver?.scope ?? .none)
@@ -192,18 +230,16 @@ struct TreeDecoder: PooledCoder, ~Copyable {
       unknownKeys.truncate(to: unknownCount)
       calls.truncate(to: decoded == nil ? depth : depth - 1)
       if let decoded {
-        if options.value?.isTrial != true { tree.nodes[node].isConsumed = true }
+        if !options.isTrial { tree.nodes[node].isConsumed = true }
         return decoded as! Value
       }
       expandsAll.value = true
     }
-    let value = try initialize(type, node)
-    calls.truncate(to: depth - 1)
-    return value
+    return try initialize(type, node, depth: depth - 1)
   }
 
   @inline(never) private func enlarged<Value>(_ value: Value) -> Value {
-    guard let spare = options.value?.spareCapacity, Value.self is any UnorderedCollection.Type,
+    guard let spare = options.spareCapacity, Value.self is any UnorderedCollection.Type,
       var collection = value as? any UnorderedCollection
     else { return value }
     collection.reserveCapacity(collection.count + spare())
@@ -280,13 +316,13 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   // MARK: References
 
   private func collectionReference(at node: Int) -> CollectionReference? {
-    guard tree.nodes[node].tag == .wideNegative, options.value?.resolver != nil else { return nil }
+    guard tree.nodes[node].tag == .wideNegative, options.resolver != nil else { return nil }
     return tree.input.withBytes { CollectionReference(in: $0, at: tree.nodes[node].start) }
   }
 
   /// The collection that a node refers to, if it is a reference and has this type.
   @inline(never) func resolve<Value>(_ type: Value.Type, at node: Int) throws -> Value? {
-    guard let found = collectionReference(at: node), let resolver = options.value?.resolver else {
+    guard let found = collectionReference(at: node), let resolver = options.resolver else {
       return nil
     }
     tree.nodes[node].isRead = true
@@ -295,7 +331,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
 
   @inline(never) private func noContainer(_ expected: String, _ node: Int) -> DecodingError {
     if let found = collectionReference(at: node) {
-      options.value?.resolver?.needsElements(of: found)
+      options.resolver?.needsElements(of: found)
     }
     return mismatch(expected, node)
   }

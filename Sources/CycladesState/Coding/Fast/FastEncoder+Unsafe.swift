@@ -39,6 +39,11 @@
     try body(unsafe RawSpan(_unsafeStart: start, byteCount: count))
   }
 
+  /// For a value that goes into the log, which nodes of every release must be able to decode.
+  @inlinable @inline(__always) mutating func limitDepthToCommand() {
+    depth = Format.depthMax - Format.commandDepthMax
+  }
+
   // MARK: Bytes
 
   package var byteCount: Int { count }

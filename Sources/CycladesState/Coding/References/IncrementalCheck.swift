@@ -58,7 +58,9 @@ private final class IncrementalCheck: ReferenceResolver {
     let knownCount = collections.count
     let options = TreeDecoder.Options(dropped: dropped, isFresh: true, resolver: self)
     guard
-      let copy = try? TreeDecoder.pool.lend({ try $0.value.decode(type, from: bytes, options) }),
+      let copy = try? TreeDecoder.pool.lend({
+        try $0.value.decode(type, from: bytes, .custom(options))
+      }),
       !lacksElements, let again = encode(copy, scope)
     else { return false }
     if again.rawSpan.hasSameBytes(as: bytes) { return true }

@@ -78,6 +78,7 @@ extension StateCodec {
     _ body: (RawSpan, [any ReferableCollection]) throws -> Result
   ) throws -> Result {
     try FastEncoder.lend { encoder in
+      encoder.limitDepthToCommand()
       encoder.referenceScope = scope
       if !known.isEmpty { encoder.references = ReferenceTable(known) }
       try write(value, &encoder)
@@ -89,6 +90,6 @@ extension StateCodec {
   package func decode(_ bytes: RawSpan, resolver: any ReferenceResolver, isFresh: Bool = false)
     throws -> Value
   {
-    try read(bytes, .init(dropped: dropped ?? [], isFresh: isFresh, resolver: resolver))
+    try read(bytes, .custom(.init(dropped: dropped ?? [], isFresh: isFresh, resolver: resolver)))
   }
 }
