@@ -27,6 +27,28 @@ struct ResultLogTests {
     #expect(Files.size(of: path) == expected.count)
   }
 
+  @Test("a file system that copies on write is mapped only while it has space")
+  func copyOnWrite() throws {
+    let path = folder.path + "/results"
+    var file = try AppendFile(path, byteCount: 0, overwritesInPlace: false)
+    let window = AppendFile.windowBytes
+    var expected: [UInt8] = []
+    // A mapping allocates its whole window.
+    let steps = [
+      (true, 48, 48), (false, window - 48, window), (true, 48, window + 48),
+      (false, 48, 2 * window),
+    ]
+    for (step, (isShort, size, fileSize)) in steps.enumerated() {
+      let bytes = [UInt8](repeating: UInt8(step + 1), count: size)
+      file.noteSpace(isShort: isShort)
+      try file.append(bytes.rawSpan)
+      expected += bytes
+      #expect(Files.size(of: path) == fileSize)
+    }
+    let isWritten = try Files.contents(of: path).starts(with: expected)
+    #expect(isWritten)
+  }
+
   /// Changes a state of 10,000 bytes with entries of 100 commands, and counts its digests.
   private func digests(_ schedule: inout StateDigestSchedule, entries: Slot, gap: UInt64) -> Int {
     (1...entries).count { slot in

@@ -84,7 +84,9 @@ final class AppHistory {
   }
 
   /// Digests the state of an idle group, and compacts the results.
-  func tick(now: UInt64, machine: (Int) -> (any AppMachine)?, covered: (Int) -> Slot) {
+  func tick(
+    now: UInt64, isDiskShort: Bool, machine: (Int) -> (any AppMachine)?, covered: (Int) -> Slot
+  ) {
     if let (group, slot) = schedule.nextIdle(now: now), let app = machine(group),
       var result = results[group, slot]
     {
@@ -93,6 +95,7 @@ final class AppHistory {
       results.record(result, group: group)
     }
     results.compact(now: now, covered: covered)
+    results.noteSpace(isShort: isDiskShort)
   }
 
   // MARK: Applying

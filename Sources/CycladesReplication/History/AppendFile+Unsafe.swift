@@ -5,11 +5,12 @@ import Glibc
 ///
 /// An append is a copy into a shared mapping, so it takes no system call. The mapping is allocated
 /// first, and after a crash its unused end remains as zeros. A file system that may need more space
-/// to overwrite a block would report a full disk as SIGBUS, and gets a `pwrite` instead.
+/// to overwrite a block would report a full disk as SIGBUS, so it gets a `pwrite` while space is short.
 @safe struct AppendFile: ~Copyable {
   private let path: String
   private let descriptor: Int32
-  private let canMap: Bool
+  private let overwritesInPlace: Bool
+  private var canMap: Bool
   /// Maps the `windowBytes` before `windowEnd`.
   private var window: UnsafeMutableRawPointer?
   private var windowEnd = 0
@@ -19,12 +20,14 @@ import Glibc
   static let windowBytes = 192 << 10
 
   /// Opens or creates a file of `byteCount` bytes.
-  init(_ path: String, byteCount: Int) throws(ReplicationError) {
+  init(_ path: String, byteCount: Int, overwritesInPlace: Bool? = nil) throws(ReplicationError) {
     let descriptor = try Files.open(path, O_RDWR | O_CREAT)
     self.descriptor = descriptor
     self.path = path
     self.byteCount = byteCount
-    canMap = cyc_overwrites_in_place(descriptor)
+    let isSafe = overwritesInPlace ?? cyc_overwrites_in_place(descriptor)
+    self.overwritesInPlace = isSafe
+    canMap = isSafe
   }
 
   deinit {
@@ -33,9 +36,12 @@ import Glibc
     Files.close(descriptor)
   }
 
+  /// Until the first call, space counts as short.
+  mutating func noteSpace(isShort: Bool) { canMap = overwritesInPlace || !isShort }
+
   mutating func append(_ bytes: RawSpan) throws(ReplicationError) {
     if canMap, byteCount >= windowEnd { moveWindow() }
-    if let window = unsafe window, byteCount + bytes.byteCount <= windowEnd {
+    if canMap, let window = unsafe window, byteCount + bytes.byteCount <= windowEnd {
       let target = unsafe window + (byteCount + Self.windowBytes - windowEnd)
       unsafe bytes.withUnsafeBytes { bytes in
         guard let source = bytes.baseAddress else { return }

@@ -77,6 +77,8 @@ final class ResultLog {
     file = nil
   }
 
+  func noteSpace(isShort: Bool) { file?.noteSpace(isShort: isShort) }
+
   func record(_ result: EntryResult, group: Int) {
     insert(result, group)
     buffer.removeAll()

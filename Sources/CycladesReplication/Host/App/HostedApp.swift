@@ -42,7 +42,8 @@ final class HostedApp {
 
   func tick(_ now: UInt64) {
     history.tick(
-      now: now, machine: { host.member($0).flatMap { $0.rebuild == nil ? $0.app : nil } },
+      now: now, isDiskShort: host.snapshots.space.isShort,
+      machine: { host.member($0).flatMap { $0.rebuild == nil ? $0.app : nil } },
       covered: host.snapshots.covered)
     upgrader.tick(now)
     gate.share()
