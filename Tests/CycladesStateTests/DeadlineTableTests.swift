@@ -1,7 +1,7 @@
 import CycladesPaxos
 import Testing
 
-@testable import CycladesState
+@testable public import CycladesState
 
 extension Int: DeadlineValue {
   /// Its size in a table.
