@@ -199,7 +199,7 @@ class CheckTests(ScratchRepository):
 
     def test_layers_of_this_package_keep_the_server_out_of_apps(self):
         forbidden = ["CycladesStore", "CycladesServer", "CycladesMapReduce"]
-        libraries = ["CycladesActors", "CycladesReplicated", "CycladesOperations"]
+        libraries = ["CycladesActors", "CycladesReplicated", "CycladesOperations", "CycladesMonitor"]
         for name in forbidden + libraries:
             self.write(f"Sources/{name}/Code.swift", "import Base\n" if name in libraries else "")
         self.write("Sources/Base/Uses.swift", "".join(f"import {name}\n" for name in forbidden))
