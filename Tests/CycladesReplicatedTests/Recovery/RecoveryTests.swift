@@ -9,6 +9,7 @@ private struct Tally: ReplicatedState, Codable {
   /// Counts only at version 2, so a replay that ignores the version shows.
   mutating func apply(_ padding: String, _ context: ApplyContext) -> Int {
     count += context.appVersion - 1
+    context.emit(count)
     return count
   }
 }
@@ -105,11 +106,13 @@ extension Nodes {
       old = try await nodes.start([2, 3], isSharded: isSharded)
       try await old[0].propose("")
     }
+    let position = try await old[0].lastEventPosition()
     let token = isSharded ? nil : await AppNode.token(among: old)
     for node in old { await node.stop() }
     try await nodes.recover(1, lost: [2, 3], isSharded: isSharded)
     let survivor = try await nodes.start([1], isSharded: isSharded)[0]
     #expect(try await survivor.propose("") == 2)
+    #expect(try await survivor.lastEventPosition().index > position.index)
     if let token { #expect(await AppNode.token(among: [survivor]) > token) }
 
     // Also a node that has only heard of the recovery, before its restart, refuses the old folder.
@@ -189,6 +192,25 @@ extension Nodes {
     let survivor = try await nodes.start([1], isSharded: true)[0]
     #expect(try await survivor.propose("") == 2)
     await survivor.stop()
+  }
+
+  @Test(arguments: [false, true]) func nodesWithOneEnvironmentRejoin(isSharded: Bool) async throws {
+    let nodes = try Nodes(3)
+    func start(_ id: NodeID) async throws -> AppNode<Tally> {
+      var configuration = nodes[id]
+      configuration.joinsAutomatically = true
+      return try await AppNode(Tally(), configuration, isSharded: isSharded)
+    }
+    let old = try await nodes.start([1, 2], isSharded: isSharded)
+    try await old[0].propose("")
+    for node in old { await node.stop() }
+    try nodes.wipe([2])
+    try await nodes.recover(1, lost: [2, 3], isSharded: isSharded)
+    let all = try await [start(1), start(2), start(3)]
+    try await wait { try await all[0].voters() == [1, 2, 3] }
+    await all[0].stop()
+    #expect(try await all[2].propose("") == 2)
+    for node in all { await node.stop() }
   }
 
   @Test func aMemberIsRemovedWhileAnotherIsDead() async throws {

@@ -46,6 +46,11 @@ struct AppNode<State: ReplicatedState>: Sendable {
     }
   }
 
+  func lastEventPosition() async throws -> EventPosition {
+    if let replicated { return try await replicated.lastEventPosition() }
+    return try await sharded!.lastEventPosition(shard: 1)
+  }
+
   func run() async throws {
     try await replicated?.run()
     try await sharded?.run()
