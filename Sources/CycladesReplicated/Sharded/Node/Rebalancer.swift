@@ -81,12 +81,14 @@ extension GroupReport {
   init?(of group: UInt32, _ host: ReplicaHost, _ tracker: MapTracker) {
     let status = host.status(of: group)
     guard let members = status.membership?.members else { return nil }
-    let voters = members.filter(\.kind.votes).map(\.id)
+    // A voter that is back with an empty folder is about to become a learner.
+    let emptied = status.forgetful.filter { host.reachableNodes.contains($0) }
+    let voters = members.filter { $0.kind.votes && !emptied.contains($0.id) }.map(\.id)
     let wanted = tracker.voters(of: group, current: members)
     let awaited = wanted.filter { !voters.contains($0) }
     self.init(
       leader: host.configuration.node.rawValue, voters: voters.map(\.rawValue),
-      learners: members.filter { !$0.kind.votes }.map(\.id.rawValue),
+      learners: members.filter { !voters.contains($0.id) }.map(\.id.rawValue),
       isChanging: status.nextMembership != nil || status.isMembershipUnconfirmed,
       epoch: tracker.map.epoch,
       unreachable: awaited.filter { !host.reachableNodes.contains($0) }.map(\.rawValue),
