@@ -5,8 +5,9 @@ import PackageDescription
 let package = Package(
   name: "cart-server",
   dependencies: [
-    .package(name: "cyclades", path: "../..", traits: ["ServiceLifecycle"]),
+    .package(name: "cyclades", path: "../..", traits: ["HTTP", "ServiceLifecycle", "TLS"]),
     .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.0.0"),
+    .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
   ],
   targets: [
     .executableTarget(
@@ -14,6 +15,7 @@ let package = Package(
       dependencies: [
         .product(name: "CycladesActors", package: "cyclades"),
         .product(name: "Hummingbird", package: "hummingbird"),
+        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
       ],
       path: "Sources")
   ]

@@ -1,30 +1,12 @@
 #!/usr/bin/env bash
-# image.sh PACKAGES FOLDER: builds the image on a debootstrap base, tries it, and unpacks it into FOLDER/root.
-# It needs root, but no registry and no container engine.
+# image.sh PACKAGES FOLDER: builds the server's image, tries it, and unpacks it into FOLDER/root.
 set -euo pipefail
-packages=$(realpath "$1")
-packaging=$(realpath "$(dirname "$0")/../../Packaging")
-mkdir -p "$2"
-cd "$2"
-export BUILDAH_ISOLATION=chroot PATH=$PATH:/usr/sbin
-buildah=(buildah --storage-driver vfs --root "$PWD/storage" --runroot "$PWD/run")
-
-if ! "${buildah[@]}" inspect --type image localhost/base >/dev/null 2>&1; then
-  container=$("${buildah[@]}" from scratch)
-  root=$("${buildah[@]}" mount "$container")
-  unshare --mount debootstrap --variant=minbase bookworm "$root" >debootstrap.log
-  "${buildah[@]}" commit --quiet --rm "$container" localhost/base
-fi
-"${buildah[@]}" build --pull-never --tag localhost/cyclades --build-arg BASE=localhost/base \
-  --build-context "package=$packages" "$packaging" >build.log
-"${buildah[@]}" rmi --prune >/dev/null
-
-container=$("${buildah[@]}" from --pull-never localhost/cyclades)
-trap '"${buildah[@]}" rm "$container" >/dev/null' EXIT
-rm -rf --one-file-system root
-cp -a "$("${buildah[@]}" mount "$container")" root
-"${buildah[@]}" run --user cyclades "$container" cyclades demo
-"${buildah[@]}" run "$container" sh -ec '
+here=$(realpath "$(dirname "$0")")
+# shellcheck source=Tests/Chart/buildah.sh
+source "$here/buildah.sh"
+build_image "$2" --build-context "package=$(realpath "$1")" "$here/../../Packaging"
+in_image cyclades cyclades demo
+in_image root sh -ec '
   touch /var/lib/cyclades/kept
   dpkg --purge cyclades
   test ! -e /usr/bin/cyclades

@@ -71,7 +71,7 @@ class Pod:
     def environment(self):
         zone = f"zone-{int(self.metadata['labels'].get('apps.kubernetes.io/pod-index', 0)) % 3}"
         fields = {"metadata.name": self.name, "status.podIP": self.address, f"metadata.labels['{ZONE}']": zone}
-        env = {"PATH": "/usr/local/bin:/usr/bin:/bin"}
+        env = {"PATH": "/usr/local/bin:/usr/bin:/bin", "HOSTNAME": self.name}
         for source in self.container.get("envFrom", []):
             env |= secret(source["secretRef"]["name"])
         for variable in self.container["env"]:
@@ -132,7 +132,7 @@ class Pod:
                 for step in (f"addr add {self.address}/24 dev eth0", "link set eth0 up", "link set lo up")
             )
         )
-        self.process = self.execute(self.container["command"] + self.container["args"])
+        self.process = self.execute(self.container["command"] + self.container.get("args", []))
         self.report("Running")
         self.probe()
         self.is_ready = False
@@ -183,7 +183,8 @@ class Kubelet:
 
     def publish_names(self):
         lines = ["127.0.0.1 localhost"] + [
-            f"{pod.address} {pod.spec['hostname']}.{pod.spec['subdomain']}.default.svc.cluster.local"
+            f"{pod.address} {pod.spec['hostname']}.{pod.spec['subdomain']}.default.svc.cluster.local "
+            f"{pod.spec['hostname']}.{pod.spec['subdomain']}"
             for pod in self.pods.values()
             if pod in self.endpoints(pod.spec.get("subdomain"))
         ]

@@ -14,7 +14,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from harness import wait_for
+from harness import Processes, wait_for
 
 TIMEOUT = 120
 
@@ -113,11 +113,11 @@ def scheduled_job(program):
         expect(seconds, sorted(set(seconds)))
 
 
-def fetch(port, method, path, body=None):
+def fetch(port, method, path, body=None, headers=()):
     # Loopback must not go through a proxy of the environment.
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     data = body if isinstance(body, bytes | None) else json.dumps(body).encode()
-    request = urllib.request.Request(f"http://127.0.0.1:{port}/{path}", data, method=method)
+    request = urllib.request.Request(f"http://127.0.0.1:{port}/{path}", data, dict(headers), method=method)
     try:
         with opener.open(request, timeout=TIMEOUT) as response:
             return json.load(response)
@@ -150,13 +150,21 @@ def bank_server(program):
 
 
 def cart_server(program):
-    def call(node, method, path):
-        return fetch(17410 + node, method, f"carts/{path}")
+    def call(node, method, path, headers=()):
+        return fetch(17410 + node, method, f"carts/{path}", headers=headers)
+
+    with Processes() as alone:
+        waiting = alone.start(program, 2, cwd=alone.folder)
+        wait_for(lambda: "waiting for a running member" in waiting.log.read_text(), "a node without a cluster")
+        waiting.terminate()
+        expect(waiting.wait(TIMEOUT), 0)
 
     with instances(program) as (processes, _):
         for node in processes:
             wait_for(lambda node=node: call(node, "GET", "nobody") == {}, f"node {node}")
-        expect(call(1, "POST", "alice/tea"), {"tea": 1})
+        for node in processes:
+            expect(call(node, "POST", "alice/tea", {"Idempotency-Key": "order-17"}), {"tea": 1})
+        expect(call(1, "POST", "alice/tea", {"Idempotency-Key": ""}), "HTTP 400")
         expect(call(2, "POST", "alice/caf%C3%A9"), {"tea": 1, "café": 1})
         expect(call(3, "DELETE", "alice/milk"), "HTTP 404")
         expect(call(3, "GET", "x" * 1025), "HTTP 400")

@@ -5,6 +5,7 @@ import Hummingbird
 func routes(_ cluster: ActorCluster) -> Router<BasicRequestContext> {
   let router = Router()
   router.add(middleware: ActorOutcomes())
+  router.add(middleware: IdempotencyKeys(cluster: cluster))
   router.get("carts/:user") { _, context in
     try await cluster.actor(Cart.self, context.text("user")).items()
   }
@@ -15,6 +16,36 @@ func routes(_ cluster: ActorCluster) -> Router<BasicRequestContext> {
     try await cluster.actor(Cart.self, context.text("user")).remove(context.text("item"))
   }
   return router
+}
+
+/// For scaling down. These routes have no login, so they listen on loopback only.
+func adminRoutes(_ cluster: ActorCluster) -> Router<BasicRequestContext> {
+  let router = Router()
+  router.add(middleware: ActorOutcomes())
+  router.get("nodes") { _, _ in try await cluster.nodes().map(\.rawValue) }
+  router.delete("nodes/:id") { _, context in
+    try await cluster.remove(NodeID(context.parameters.require("id", as: UInt32.self)))
+    return HTTPResponse.Status.noContent
+  }
+  return router
+}
+
+/// A request that is repeated with its `Idempotency-Key`, at any instance, takes effect once.
+struct IdempotencyKeys: RouterMiddleware {
+  typealias Context = BasicRequestContext
+  let cluster: ActorCluster
+
+  func handle(
+    _ request: Request, context: Context, next: (Request, Context) async throws -> Response
+  ) async throws -> Response {
+    guard request.method != .get, let key = request.headers[.init("Idempotency-Key")!] else {
+      return try await next(request, context)
+    }
+    guard (1...255).contains(key.utf8.count) else {
+      throw HTTPError(.badRequest, message: "the Idempotency-Key must have 1 to 255 bytes")
+    }
+    return try await cluster.withIdempotencyKey(key) { try await next(request, context) }
+  }
 }
 
 /// Answers 503 only if a request is safe to retry.
@@ -31,6 +62,9 @@ struct ActorOutcomes: RouterMiddleware {
     } catch let error as ActorError {
       throw HTTPError(
         error.outcome == .notDone ? .serviceUnavailable : .gatewayTimeout, message: "\(error)")
+    } catch let error as ReplicationError {
+      throw HTTPError(
+        error.code == .unknown ? .gatewayTimeout : .serviceUnavailable, message: "\(error)")
     }
   }
 }

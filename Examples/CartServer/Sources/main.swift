@@ -1,18 +1,28 @@
 import CycladesActors
+import Foundation
 import Hummingbird
+import ServiceLifecycle
 
-// Run three instances, with the arguments 1, 2 and 3. Each serves all carts:
+// The environment configures an instance, as in kubernetes.yaml. To try it on one machine, run three
+// with the arguments 1, 2 and 3 instead. Each serves all carts:
 //   curl -X POST localhost:17411/carts/alice/tea
 //   curl localhost:17412/carts/alice
-let number = CommandLine.arguments.last.flatMap { UInt32($0) } ?? 1
-let configuration = ReplicatedConfiguration(
-  cluster: "shop", node: NodeID(number),
-  peers: [1: "localhost:17415", 2: "localhost:17416", 3: "localhost:17417"],
-  directory: "shop-\(number)")
-let cluster = try await ActorCluster.start(configuration, actors: [Cart.self])
+var environment = ProcessInfo.processInfo.environment
+if let number = CommandLine.arguments.last.flatMap({ UInt8($0) }) {
+  let local = [
+    "CYCLADES_CLUSTER": "shop", "CYCLADES_NODE": "\(number)", "CYCLADES_DATA": "shop-\(number)",
+    "CYCLADES_PEERS": "1=localhost:17415,2=localhost:17416,3=localhost:17417",
+    "PORT": "1741\(number)",
+  ]
+  environment.merge(local) { given, _ in given }
+}
 
-var application = Application(
-  router: routes(cluster),
-  configuration: .init(address: .hostname("127.0.0.1", port: 17410 + Int(number))))
-application.addServices(cluster)
-try await application.runService()
+do {
+  try await ServiceGroup(
+    services: [Shop(environment: environment)], gracefulShutdownSignals: [.sigterm, .sigint],
+    logger: Logger(label: "shop")
+  ).run()
+} catch {
+  FileHandle.standardError.write(Data("error: \(error)\n".utf8))
+  exit(1)
+}
