@@ -60,11 +60,11 @@ API_BASELINE ?= 06f5d56c
 # These do not check durability, and on a disk they would mostly wait for fsync.
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
-CHECKS := actors allocations app-backups applications backup bugs chart clients compile-benchmarks compile-parquet \
+CHECKS := actors allocations app-backups app-chart applications backup bugs chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sharding sizes soak tables test-bench test-runner \
-  test-tooling upgrade-test vectors
+  test-tooling tutorial upgrade-test vectors
 # The first word of ARGS may select a part of a target, which then gets the other words.
 NAME := $(firstword $(ARGS))
 run = $(MAKE) --no-print-directory $(1) ARGS='$(subst ','\'',$(wordlist 2,$(words $(ARGS)),$(ARGS)))'
@@ -206,6 +206,11 @@ examples: built-examples ## Run the examples of TCP, replicated state and MapRed
 dependent: setup ## Build and run the examples from a package that depends on this one by a git URL.
 	Tests/Examples/dependent.sh
 
+.PHONY: tutorial
+tutorial: build ## Follow docs/tutorial.md in an empty folder, and compare what its commands print.
+	@.ci/setup test_programs
+	python3 Tests/Documentation/tutorial.py .build/release/cyclades
+
 .PHONY: fencing
 fencing: build built-examples ## Check fencing tokens while leaders and lock holders are killed or paused FAULTS times.
 	python3 Tests/Fencing/fencing.py .build/release/cyclades $(EXAMPLES)/FencingWorker --kills $(FAULTS)
@@ -214,6 +219,7 @@ fencing: build built-examples ## Check fencing tokens while leaders and lock hol
 actors: built-examples ## Check durable actors while their processes are killed or paused FAULTS times, and a subscriber.
 	python3 Tests/Actors/processes.py $(EXAMPLES)/ActorWorker --faults $(FAULTS)
 	PYTHONPATH=Tests/Fencing python3 Tests/Actors/crashes.py $(EXAMPLES)/ActorWorker
+	python3 Tests/Actors/scaling.py $(EXAMPLES)/ActorWorker
 
 .PHONY: app-backups
 app-backups: build built-examples ## Back up actors amid kills and restore them, also through S3; ARGS="--backups 3".
@@ -292,7 +298,7 @@ upgrade-test: tools build built-examples ## Upgrade servers and actor nodes of e
 # schedules differ after almost any change, and then the longest.
 NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test dependent allocations bugs redis-tests \
   simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors app-backups chart engines \
-  crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench operating jobs \
+  app-chart tutorial crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench operating jobs \
   sharding rdb-files macros test-runner compile-benchmarks interfaces
 
 # One step, because both compile into .build/api.
@@ -447,6 +453,15 @@ chart: package ## Build the image, and run the Helm chart's pods from it in name
 	@.ci/setup engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
 	Tests/Chart/image.sh .build/package .build/image
 	$(OPERATING) IMAGE=.build/image/root timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" Tests/Chart/chart.py $(ARGS)
+
+.PHONY: app-chart
+app-chart: setup ## Build the image of Examples/CartServer, and run its StatefulSet in namespaces; needs root.
+	@.ci/setup engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
+	env -u CYCLADES_STRICT $(SWIFT) build --package-path Examples/CartServer --scratch-path .build/cart-server \
+	  --product CartServer --static-swift-stdlib --disable-index-store $(TEST_BUILD_FLAGS)
+	Tests/Chart/cart_image.sh .build/cart-server/debug/CartServer .build/cart-image
+	$(OPERATING) IMAGE=.build/cart-image/root timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" \
+	  Tests/Chart/cart_server.py $(ARGS)
 
 .PHONY: histories
 histories: build ## Run OPERATIONS client operations under faults and check them for strict serializability.

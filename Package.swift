@@ -407,7 +407,7 @@ if Context.environment["CYCLADES_EXAMPLES"] != nil {
     "ActorWorker", "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService",
     "Orders", "ReplicatedCounter",
     "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Transfers", "Visits",
-    "WordCount",
+    "Tutorial", "WordCount",
   ]
   package.targets += names.map {
     .executableTarget(

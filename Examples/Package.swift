@@ -59,6 +59,7 @@ let package = Package(
     example("Orders", "CycladesReplicated"),
     example("ActorWorker", "CycladesActors"),
     example("Carts", "CycladesActors"),
+    example("Tutorial", "CycladesActors"),
     example("Transfers", "CycladesActors"),
     example("ScheduledJob", "CycladesReplicated"),
     example("FencingWorker", "CycladesClient", "CycladesReplicated"),
