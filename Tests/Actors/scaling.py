@@ -26,6 +26,7 @@ class Deployment(Bank):
             "CYCLADES_FOUNDERS": "1" if self.is_fixed else "",
             "CYCLADES_DATA": "data",
             "HOSTNAME": f"bank-{node - 1}",
+            "CLIENTS": "1",
         }
         machine = self.processes.folder / str(node)
         machine.mkdir(exist_ok=True)
