@@ -164,7 +164,8 @@ if words[1] == "faulty" {
 
 let cluster = try await ActorCluster.start(configuration, actors: [Account.self], options: options)
 report("started")
-let clients = (0..<4).map { _ in Task { await moveMoney(cluster) } }
+let clientCount = ProcessInfo.processInfo.environment["CLIENTS"].flatMap { Int($0) } ?? 4
+let clients = (0..<clientCount).map { _ in Task { await moveMoney(cluster) } }
 while let line = await nextLine() {
   if line == "settle" {
     // An update without values waits for all moves.
