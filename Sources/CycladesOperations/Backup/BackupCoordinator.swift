@@ -14,6 +14,7 @@ package struct BackupCoordinator: Sendable {
 
   private static let cutsMax = 20
   private static let copiesMax = 10
+  private static let timeoutsMax = 3
   private static let leaseMin = 50
 
   /// For a node, each of whose `sinks` has every *n*th shard.
@@ -55,17 +56,11 @@ package struct BackupCoordinator: Sendable {
       let directory = try await runtime.offload { try Self.claim(path) }
       claimed = directory
       began(directory)
-      for _ in 0..<Self.copiesMax {
-        guard let manifest = try await copyOneCut(to: directory, progress) else { continue }
-        try await runtime.offload {
-          try directory.finish(BackupDirectory.appManifest, with: manifest.encoded())
-        }
-        return manifest
+      let manifest = try await copyAnyCut(to: directory, progress)
+      try await runtime.offload {
+        try directory.finish(BackupDirectory.appManifest, with: manifest.encoded())
       }
-      throw ReplicationError(
-        .notDone,
-        "a shard changed its leader during each of \(Self.copiesMax) attempts. Retry when nodes "
-          + "have stopped joining and restarting")
+      return manifest
     } catch {
       try? await runtime.offload { [claimed] in claimed?.discard() }
       throw ReplicationError(notDone: "no backup was written", because: error)
@@ -84,6 +79,25 @@ package struct BackupCoordinator: Sendable {
       throw directory.has(first) ? directory.notEmpty : error
     }
     return directory
+  }
+
+  private func copyAnyCut(to directory: BackupDirectory, _ progress: @escaping Progress)
+    async throws -> AppBackup.Manifest
+  {
+    var timeouts = 0
+    for _ in 0..<Self.copiesMax {
+      do {
+        if let manifest = try await copyOneCut(to: directory, progress) { return manifest }
+      } catch let error as ShardLeaders.Unanswered {
+        if Task.isCancelled { throw ReplicationError.cancelled }
+        timeouts += 1
+        if timeouts == Self.timeoutsMax { throw error }
+      }
+    }
+    throw ReplicationError(
+      .notDone,
+      "shards kept changing their leaders during \(Self.copiesMax) attempts. Retry when nodes have "
+        + "stopped joining and restarting")
   }
 
   /// `nil` if a capture was lost.
@@ -111,7 +125,13 @@ package struct BackupCoordinator: Sendable {
     guard let link else {
       return try await attempt.run(leaders, skipsConfirmation: skipsConfirmation)
     }
-    let reply = try await link.ask(.backup, StateCodec.codable().encode(attempt))
+    let request = try StateCodec.codable().encode(attempt)
+    let reply: [UInt8]
+    do { reply = try await link.ask(.backup, request) } catch {
+      guard error.code == .notDone else { throw error }
+      throw ShardLeaders.Unanswered(
+        description: "\(error). Check with `cyclades status --app` that every shard has a leader")
+    }
     return try StateCodec<[BackupQuery.Capture]?>.codable().decode(reply)
   }
 

@@ -3,6 +3,11 @@ import CycladesState
 
 /// Sends `BackupQuery`s to the leaders of an app's shards.
 struct ShardLeaders: Sendable {
+  /// A request has had no answer, which another attempt may get.
+  struct Unanswered: Error, CustomStringConvertible {
+    let description: String
+  }
+
   /// Each has every *n*th shard.
   let sinks: [any CallSink]
   let shards: Range<Int>
@@ -17,7 +22,7 @@ struct ShardLeaders: Sendable {
       do {
         reply = try await sinks[shard % sinks.count].call(.leaderRead, bytes, group: UInt32(shard))
       } catch {
-        throw ReplicationError(.notDone, "shard \(shard) was not read: \(error)")
+        throw Unanswered(description: "shard \(shard) was not read: \(error)")
       }
       guard reply.count > 1, reply[0] == 0 else {
         throw ReplicationError(.notDone, String(decoding: reply.dropFirst(), as: UTF8.self))
