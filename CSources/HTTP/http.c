@@ -27,6 +27,7 @@ struct cyc_http {
   cyc_http_handler handler;
   void *context;
   bool has_roots;
+  bool yields;
   pthread_mutex_t lock;  // guards the deadlines
   LIST_HEAD(, deadline) deadlines;
 };
@@ -57,7 +58,9 @@ static void track(void *context, struct MHD_Connection *connection, void **slot,
     own->seconds_left = CYC_HTTP_SECONDS_MAX;
     LIST_INSERT_HEAD(&server->deadlines, own, link);
     // The connection's thread inherits this one's priority, and so yields to the reactors.
-    setpriority(PRIO_PROCESS, (id_t)gettid(), getpriority(PRIO_PROCESS, (id_t)getpid()) + 10);
+    if (server->yields) {
+      setpriority(PRIO_PROCESS, (id_t)gettid(), getpriority(PRIO_PROCESS, (id_t)getpid()) + 10);
+    }
   } else if (own) {
     LIST_REMOVE(own, link);
     free(own);
@@ -145,7 +148,7 @@ static enum MHD_Result serve(void *context, struct MHD_Connection *connection, c
 }
 
 cyc_http *cyc_http_start(int listener, const char *certificate, const char *key, const char *roots,
-                         cyc_http_handler handler, void *context) {
+                         bool yields, cyc_http_handler handler, void *context) {
   cyc_http *server = malloc(sizeof *server);
   int own = server ? fcntl(listener, F_DUPFD_CLOEXEC, 0) : -1;
   if (own < 0) {
@@ -155,6 +158,7 @@ cyc_http *cyc_http_start(int listener, const char *certificate, const char *key,
   *server = (cyc_http){.handler = handler,
                        .context = context,
                        .has_roots = certificate && roots,
+                       .yields = yields,
                        .lock = PTHREAD_MUTEX_INITIALIZER};
   // The list ends at the first PEM that is missing.
   struct MHD_OptionItem options[] = {

@@ -89,7 +89,7 @@ package import Logging
       }
       tried = files
       let next = unsafe cyc_http_start(
-        listener, files[0], files[1], files[2],
+        listener, files[0], files[1], files[2], monitor.hasLowPriority,
         { unsafe Unmanaged<HTTPServer>.fromOpaque($0!).takeUnretainedValue().serve($1!) },
         Unmanaged.passUnretained(self).toOpaque())
       guard unsafe next != nil else { return false }

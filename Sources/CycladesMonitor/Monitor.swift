@@ -5,6 +5,9 @@ package protocol Monitor: Sendable {
   /// How long the node's event loops have left a question unanswered.
   var delay: Duration { get }
 
+  /// Whether the server's threads yield to the reactors; true by default.
+  var hasLowPriority: Bool { get }
+
   /// Throws unless the node should get clients.
   func checkReady() throws(HTTPResponse)
 
@@ -17,6 +20,8 @@ package protocol Monitor: Sendable {
 }
 
 extension Monitor {
+  package var hasLowPriority: Bool { true }
+
   func respond(to request: HTTPRequest) -> HTTPResponse {
     do {
       switch request.path {

@@ -18,6 +18,9 @@
 
     var delay: Duration { node.delay }
 
+    /// A sample may start a thread of the cooperative pool, which would pass a low priority to the app.
+    var hasLowPriority: Bool { false }
+
     func checkReady() throws(HTTPResponse) {
       if let obstacle = node.obstacle { throw HTTPResponse(503, obstacle) }
     }

@@ -22,9 +22,7 @@ struct StatusTests {
       await memory.advanceTime(by: .seconds(10))
     }
     await memory.evictAll()
-    var status = try await memory.cluster.status()
-    // A busy machine may not finish the scan in time.
-    while status.actors?.deepestMailboxes == [] { status = try await memory.cluster.status() }
+    let status = try await memory.cluster.status()
     let actors = try #require(status.actors)
     #expect(actors.countByType == ["Clogged": 12] && actors.storedBytes > 0)
     #expect(actors.mailboxCount == 12 && actors.waitingMessages == 78)

@@ -22,8 +22,10 @@ struct StatusTests {
     limited.storedBytesMax = 1000
     let one = try await Replicated.start(Lines<First>(), limited)
     #expect(!one.isReady)
+    try await Replicated.withReplica(Lines<First>(), nodes[2]) {
+      try await $0.propose(String(repeating: "x", count: 950))
+    }
     let two = try await Replicated.start(Lines<Second>(), nodes[2])
-    try await one.propose(String(repeating: "x", count: 950))
     try await wait { one.isReady && two.isReady }
     try await wait {
       try await two.status().problems.contains { $0.text.hasPrefix("Node 1 uses over 90 %") }

@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 import subprocess
+import time
 from pathlib import Path
 
 import test_page
@@ -77,6 +78,15 @@ class AppTest(test_page.BrowserTest):
         self.assertIn("Node 3 is down", " ".join(self.texts("#problems li")))
         self.assertEqual(self.column("oldest", 2), [ESCAPES, MARKUP])
         self.assertEqual([entry for entry in self.browser.get_log("browser") if entry["source"] != "network"], [])
+
+    def test_many_mailboxes(self):
+        (node,) = self.running(self.plan(1))
+        node.send({"first": 1})
+        node.send({str(key): 1 for key in range(10_100)})
+        node.send({"last": 3})
+        wait_for(lambda: time.sleep(1) or node.status()["actors"]["waitingMessages"] == 10_104, seconds=600)
+        actors = node.status()["actors"]
+        self.assertEqual([actors[order][0]["key"] for order in ("oldestMailboxes", "deepestMailboxes")], ["first", "last"])
 
     def test_probes_of_actors(self):
         self.check_probes("backlog")

@@ -1,4 +1,4 @@
-// A read-only HTTP server on libmicrohttpd, with one low-priority thread per connection.
+// A read-only HTTP server on libmicrohttpd, with one thread per connection.
 
 #pragma once
 
@@ -35,8 +35,9 @@ typedef void (*cyc_http_handler)(void *context, cyc_http_request *request);
 int cyc_http_listen(const char *host, const char *port);
 
 /// Serves on a duplicate of `listener`. The strings are PEM, or NULL. Returns NULL on failure.
+/// With `yields`, handlers run at a low priority, which threads that they start inherit.
 cyc_http *cyc_http_start(int listener, const char *certificate, const char *key, const char *roots,
-                         cyc_http_handler handler, void *context);
+                         bool yields, cyc_http_handler handler, void *context);
 
 void cyc_http_respond(cyc_http_request *request, unsigned status, const char *type,
                       const void *body, size_t size);

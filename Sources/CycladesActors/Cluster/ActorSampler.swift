@@ -30,8 +30,9 @@ struct ActorSampler: MonitoredActors {
       time = part.time
     }
     let backlogged = shards.filter { $1.mailboxCount > 0 }.map(\.key)
-    let scans = await scanner.scans(of: backlogged)
-    for shard in backlogged { (scans[shard] ?? MailboxScan()).complete(&shards[shard]!, at: time) }
+    let count = shards.values.reduce(0) { $0 + $1.mailboxCount }
+    let scans = await scanner.scans(of: backlogged, mailboxCount: count, at: time)
+    for shard in backlogged { scans[shard]?.complete(&shards[shard]!) }
     return shards
   }
 
@@ -96,6 +97,8 @@ extension ActorRuntime {
       figures.countByType = state.states.countByType
       figures.storedBytes = machine.storedByteCount
       figures.mailboxCount = state.mailboxes.count
+      // A lower bound, until a scan has counted them.
+      figures.waitingMessages = figures.mailboxCount
       if let held = state.held {
         figures.outgoingMessages = held.outbox.queues.values.reduce(0) { $0 + $1.messages.count }
         figures.setAsideCount = held.setAside.entries.count

@@ -10,12 +10,14 @@ struct MailboxScan: Sendable {
     let oldest: Message
   }
 
+  private let time: UInt64
   private var messageCount = 0
   private var deepest: [Row] = []
   private var oldest: [Row] = []
 
   /// Visits every mailbox, so it must not run on a reactor.
-  init(_ mailboxes: TreeDictionary<ExactString, ActorMailbox> = [:]) {
+  init(_ mailboxes: TreeDictionary<ExactString, ActorMailbox>, at time: UInt64) {
+    self.time = time
     for (path, mailbox) in mailboxes {
       guard let message = mailbox.oldest else { continue }
       let row = Row(path: path, depth: mailbox.count, oldest: message)
@@ -34,7 +36,7 @@ struct MailboxScan: Sendable {
   }
 
   /// Completes the counts of a shard, which may be newer than this scan.
-  func complete(_ figures: inout AppStatus.Actors, at time: UInt64) {
+  func complete(_ figures: inout AppStatus.Actors) {
     func mailbox(_ row: Row) -> AppStatus.Mailbox {
       let actor = ActorAddress(path: row.path)
       return AppStatus.Mailbox(
@@ -43,7 +45,7 @@ struct MailboxScan: Sendable {
         method: row.oldest.invocation.method,
         isFailing: row.oldest.failures != nil || row.oldest.crashes != nil)
     }
-    figures.waitingMessages = max(messageCount, figures.mailboxCount)
+    figures.waitingMessages = max(messageCount, figures.waitingMessages)
     figures.deepestMailboxes = deepest.map(mailbox)
     figures.oldestMailboxes = oldest.map(mailbox)
   }

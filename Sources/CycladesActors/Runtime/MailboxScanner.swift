@@ -11,21 +11,30 @@ actor MailboxScanner {
   /// The callers that wait for the running round; `nil` if none runs.
   private var waiters: [AsyncStream<Never>.Continuation]?
 
-  /// A longer round is followed by a pause, so that scans take at most a twentieth of a core.
-  private static let cheapRound = Duration.milliseconds(10)
+  /// Up to this many mailboxes are scanned for every caller, however long that takes.
+  private static let exactCountMax = 10_000
+  /// With more, a pause follows each round, so that scans take at most a twentieth of a core.
   private static let pauseFactor = 19
+  /// After its pause, a round stands in for a late one for this long: more than a scrape interval.
+  private static let lifetime = Duration.seconds(120)
   /// Well within the timeout of a survey.
   private static let waitMax = Duration.milliseconds(300)
 
   init(_ runtimes: [RuntimeHandle]) { self.runtimes = runtimes }
 
   /// New scans of these shards, or the previous ones if there are too many mailboxes for that.
-  func scans(of shards: [UInt32]) async -> [UInt32: MailboxScan] {
-    if shards.isEmpty { scans = [:] }
-    guard !shards.isEmpty, .now >= reusedUntil else { return scans }
+  func scans(of shards: [UInt32], mailboxCount: Int, at time: UInt64) async -> [UInt32: MailboxScan]
+  {
+    let isExact = mailboxCount <= Self.exactCountMax
+    if waiters == nil, isExact || .now > reusedUntil + Self.lifetime {
+      scans = [:]
+      reusedUntil = .now
+    }
+    if isExact { return await scan(shards, at: time).scans }
+    guard .now >= reusedUntil else { return scans }
     if waiters == nil {
       waiters = []
-      Task { await runRound(shards) }
+      Task { await runRound(shards, at: time) }
     }
     let (end, waiter) = AsyncStream<Never>.makeStream()
     waiters?.append(waiter)
@@ -38,24 +47,34 @@ actor MailboxScanner {
     return scans
   }
 
-  private func runRound(_ shards: [UInt32]) async {
+  private func runRound(_ shards: [UInt32], at time: UInt64) async {
     var spent = Duration.zero
     for shard in Set(scans.keys).subtracting(shards) { scans[shard] = nil }
     // One at a time, because the reactor copies a mailbox that it changes during the scan.
     for shard in shards {
-      let (scan, duration) = await scan(shard)
-      scans[shard] = scan
+      let (found, duration) = await scan([shard], at: time)
+      scans[shard] = found[shard]
       spent += duration
     }
-    if spent > Self.cheapRound { reusedUntil = .now + spent * Self.pauseFactor }
+    reusedUntil = .now + spent * Self.pauseFactor
     for waiter in waiters.take() ?? [] { waiter.finish() }
   }
 
-  @concurrent private nonisolated func scan(_ shard: UInt32) async -> (MailboxScan?, Duration) {
-    let mailboxes = await runtimes[Int(shard) % runtimes.count].call {
-      $0.access.machine(of: shard)?.state.mailboxes
+  @concurrent private nonisolated func scan(_ shards: [UInt32], at time: UInt64) async -> (
+    scans: [UInt32: MailboxScan], duration: Duration
+  ) {
+    var scans: [UInt32: MailboxScan] = [:]
+    var duration = Duration.zero
+    for (index, own) in Dictionary(grouping: shards, by: { Int($0) % runtimes.count }) {
+      let copies = await runtimes[index].call { runtime in
+        own.map { runtime.access.machine(of: $0)?.state.mailboxes }
+      }
+      duration += ContinuousClock().measure {
+        for (shard, copy) in zip(own, copies ?? []) {
+          scans[shard] = copy.map { MailboxScan($0, at: time) }
+        }
+      }
     }
-    let start = ContinuousClock.now
-    return ((mailboxes ?? nil).map(MailboxScan.init), .now - start)
+    return (scans, duration)
   }
 }
