@@ -343,7 +343,7 @@ function showActors({ countByType, deepestMailboxes, oldestMailboxes, setAside }
   showTable("types", ["Type", "#Stored"], Object.entries(countByType).map(([type, number]) => [type, count(number)]));
   for (const [id, mailboxes] of Object.entries({ deepest: deepestMailboxes, oldest: oldestMailboxes })) {
     showTable(id, ["Type", "Key", "#Depth", "#Age", "Method"], mailboxes.map((box) => [
-      box.type, html("code", {}, box.key), count(box.depth), duration((box.ageMilliseconds ?? NaN) / 1000),
+      box.type, html("code", {}, box.key), count(box.depth), duration(Number(box.ageMilliseconds) / 1000),
       box.isFailing ? html("span", { class: "failed" }, `${box.method} fails`) : box.method,
     ]));
   }
