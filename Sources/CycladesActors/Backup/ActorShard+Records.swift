@@ -83,5 +83,4 @@ extension ActorRecord.Message {
 
   var actor: ActorAddress { ActorAddress(type: type, key: key) }
   var invocation: Invocation { Invocation(method: method, arguments: Arguments(arguments)) }
-  var envelope: Envelope { Envelope(actor: actor, invocation: invocation) }
 }

@@ -64,6 +64,10 @@ private struct RestoredShards {
   }
 }
 
+extension ActorRecord.Message {
+  fileprivate var envelope: Envelope { Envelope(actor: actor, invocation: invocation) }
+}
+
 extension TurnEffects.Timer {
   init(_ message: ActorRecord.Message, deadline: UInt64) {
     self.init(name: message.timer ?? "", setting: (deadline, message.invocation))
