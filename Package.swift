@@ -389,7 +389,7 @@ let package = Package(
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", "CycladesServer", "CycladesSupport", "CycladesTools", "CycladesJobs",
-        "CycladesStatus", logging, arguments,
+        "CycladesStatus", "CycladesState", logging, arguments,
       ]),
   ],
   cLanguageStandard: .gnu17

@@ -64,6 +64,8 @@ struct EncodedValue: BackedUpValue {
   private func write(_ input: inout ByteReader, to text: inout JSONText, depth: Int) throws {
     guard depth < Self.depthMax else { throw FastDecoder.mismatch }
     text.separate()
+    var source = input
+    let start = text.bytes.count
     let tag = try input.tag()
     switch tag {
     case .null: text.append("null")
@@ -88,6 +90,13 @@ struct EncodedValue: BackedUpValue {
         try write(&input, to: &text, depth: depth + 1)
       }
       text.append(tag == .list ? "]" : "}")
+      // `Codable` gives a `Decimal` as the words of its mantissa, which no job could sum.
+      guard text.bytes[start...].starts(with: #"{"length":"#.utf8),
+        let record = source.read(byteCount: input.offset - source.offset),
+        let number = try? StateCodec<Decimal>.codable().decode(record)
+      else { return }
+      text.bytes.removeSubrange(start...)
+      text.append(number.isNaN ? #""nan""# : number.description)
     }
   }
 
