@@ -101,7 +101,7 @@ private struct Thermometer: ReplicatedState, Codable {
     let handled = await deliveries(3, of: journal)
     #expect(handled.map(\.line) == ["pending", "timer", "new"])
     #expect(handled[0].key == "mail:\(EventPosition(index: 2))")
-    #expect(handled[2].key == "mail:\(EventPosition(index: 4 + 1 << 40))")
+    #expect(handled[2].key == "mail:\(EventPosition(index: 4 + 1 << 44))")
 
     var joining = new[2, knowing: 2]
     joining.isJoining = true
@@ -142,6 +142,25 @@ private struct Thermometer: ReplicatedState, Codable {
     #expect(marks.max()! - marks.min()! == 3)
     #expect(try await nodes[0].read(shard: 1) { $0.lines[0].utf8.count } == 600_000)
     for node in nodes { await node.stop() }
+  }
+
+  @Test func onlyAPathNamesAFolder() async throws {
+    let nodes = try Nodes(1)
+    let names = [
+      "", "gs://bucket/monday", "S3://bucket", "file:///backups", nodes.folder + "/a\0b",
+    ]
+    for name in names {
+      let error = await failure {
+        try await Replicated.start(Journal(), nodes[1], restoringFrom: name).stop()
+      }
+      #expect(error?.message.contains("is not the path of a folder") == true)
+    }
+    try await Replicated.withReplica(Journal(), nodes[1]) { journal in
+      for name in names {
+        let error = await failure { try await journal.backUp(to: name) }
+        #expect(error?.message.contains("is not the path of a folder") == true)
+      }
+    }
   }
 
   @Test func foreignBackupsAreRefused() async throws {

@@ -54,13 +54,19 @@ package struct AppBackup: Sendable {
 
   /// Opens the backup at a path that an app has given.
   package init(path: String) throws(ReplicationError) {
-    guard !path.hasPrefix("s3://") else {
-      throw ReplicationError(
-        .badConfiguration,
-        "\(path) is not a folder. Download it with `cyclades restore --input \(path) --output "
-          + "FOLDER`")
-    }
+    try Self.check(
+      path: path, forS3: "Download it with `cyclades restore --input \(path) --output FOLDER`")
     try self.init(BackupDirectory(path: path))
+  }
+
+  /// Refuses what the file system would misread: to it, `gs://bucket` is the local folder `gs:`.
+  static func check(path: String, forS3 advice: String) throws(ReplicationError) {
+    let isURL = path.drop { $0 != ":" && $0 != "/" }.hasPrefix("://")
+    guard isURL || path.isEmpty || path.utf8.contains(0) else { return }
+    throw ReplicationError(
+      .badConfiguration,
+      "\(path.debugDescription) is not the path of a folder. "
+        + (path.hasPrefix("s3://") ? advice : "Pass one such as /backups/monday"))
   }
 
   /// Reads the manifest, and checks the sizes of the files.

@@ -12,8 +12,11 @@ package struct AppRestore: Sendable {
   private let path: String
   private let load: Loader
 
+  /// A restore skips as far as this many recoveries do, because the old cluster may have had some
+  /// since the backup.
+  package static let gapCount: UInt64 = 16
   /// Fencing tokens are slots or rounds. They skip more than the old cluster can have used since.
-  private static let skippedSlots: UInt64 = 1 << 40
+  private static let skippedSlots = gapCount * QuorumLoss.slotGap
   private static let skippedRounds: UInt64 = 1 << 30
 
   package init(from path: String, load: @escaping Loader) {

@@ -69,10 +69,7 @@ package struct BackupCoordinator: Sendable {
 
   /// Of two backups into one folder, only one can create the first file.
   private static func claim(_ path: String) throws(ReplicationError) -> BackupDirectory {
-    guard !path.hasPrefix("s3://") else {
-      throw ReplicationError(
-        .badConfiguration, "\(path) is not a folder. Use `cyclades backup --app` for S3")
-    }
+    try AppBackup.check(path: path, forS3: "Use `cyclades backup --app` for S3")
     let directory = try BackupDirectory.make(path)
     let first = BackupDirectory.fileName(0)
     do { Files.close(try Files.open("\(path)/\(first)", O_WRONLY | O_CREAT | O_EXCL)) } catch {

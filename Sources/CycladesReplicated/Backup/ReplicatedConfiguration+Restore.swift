@@ -56,7 +56,7 @@ extension ReplicatedConfiguration {
         try backup.checkDecoding(of: shard, by: TypedMachine(initial, skipping: skippedCommands))
         guard folder.groups.contains(shard) else { continue }
         let contents = try SnapshotContents { try backup.forEachPart(of: shard, $0) }
-        contents.effects.skipEventIndices()
+        for _ in 0..<AppRestore.gapCount { contents.effects.skipEventIndices() }
         try folder.write(shard) { try contents.snapshot(of: State.self).readAll($0) }
       }
     }

@@ -37,7 +37,8 @@ public struct RecoveryReport: Sendable, Hashable, CustomStringConvertible {
         ? "No copy on node \(node) needed recovery."
         : "Node \(node) continues with its copy of \(list("shard", recovered.map(\.shard)))."
     ]
-    if !recovered.isEmpty, !lost.isEmpty {
+    // Also for a repeated call, because the first may have crashed before its report.
+    if !lost.isEmpty {
       sentences.append("Acknowledged writes that only \(list("node", lost)) had are lost.")
     }
     for shard in recovered where shard.discardedEntries > 0 {

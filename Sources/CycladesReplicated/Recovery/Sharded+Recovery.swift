@@ -65,6 +65,7 @@ extension Sharded {
     ) { recovery in
       try recovery.survey(settings)
       for shard in Set(resetting).sorted() { try recovery.reset(shard, makeMachine) }
+      let earlierGaps = recovery.assessment.groups.map(\.last).reduce(0, max) / QuorumLoss.slotGap
       for group in recovery.assessment.groups(with: .goesOn) {
         let machine = recovery[group].machine(of: group)
         (machine as? TypedMachine<ShardMap>)?.amend {
@@ -72,7 +73,10 @@ extension Sharded {
         }
         guard let shard = machine as? TypedMachine<State> else { continue }
         shard.amend { amend(&$0, settings.shards, recovery.time) }
-        if shard.runsAppCode { shard.effects.skipEventIndices() }
+        guard shard.runsAppCode else { continue }
+        // A reset shard has forgotten the positions that earlier recoveries and restores skipped.
+        let isReset = recovery.report.resetShards.contains(Int(group))
+        for _ in 0...(isReset ? earlierGaps : 0) { shard.effects.skipEventIndices() }
       }
     }
   }

@@ -312,7 +312,7 @@ public struct QuorumLoss {
 
 extension QuorumLoss {
   /// More slots and elections than a survivor can have missed.
-  private static let slotGap: Slot = 1 << 40
+  package static let slotGap: Slot = 1 << 40
   private static let roundGap: UInt64 = 1 << 24
 
   /// The founders, and the peers that this folder has met.

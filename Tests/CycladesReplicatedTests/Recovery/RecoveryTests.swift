@@ -14,6 +14,13 @@ private struct Tally: ReplicatedState, Codable {
   }
 }
 
+private struct Ticket: ReplicatedState, Codable {
+  func apply(_ number: Int, _ context: ApplyContext) -> UInt64 {
+    context.emit(number)
+    return context.slot
+  }
+}
+
 extension Nodes {
   fileprivate func start(_ ids: [NodeID], knowing last: NodeID = 9, isSharded: Bool) async throws
     -> [AppNode<Tally>]
@@ -75,7 +82,8 @@ extension Nodes {
     let report = try await nodes.recover(1, lost: [2, 3], isSharded: isSharded)
     #expect(report.recovered.map(\.discardedEntries) == (isSharded ? [0, 0] : [0]))
     #expect(nodes.log.has("writes that only nodes 2, 3 had are lost"))
-    #expect(try await nodes.recover(1, lost: [2, 3], isSharded: isSharded).recovered.isEmpty)
+    let repeated = try await nodes.recover(1, lost: [2, 3], isSharded: isSharded)
+    #expect(repeated.recovered.isEmpty && repeated.description.contains("only nodes 2, 3 had"))
     let survivor = try await nodes.start([1], knowing: 3, isSharded: isSharded)[0]
     #expect(try await survivor.propose("") == 21)
     #expect(try await survivor.voters() == [1])
@@ -123,6 +131,36 @@ extension Nodes {
     let both = try await nodes.start([2, 3], isSharded: isSharded)
     #expect(await failure(of: both[1].run)?.message.contains("node 3 was declared lost") == true)
     await both[0].stop()
+  }
+
+  @Test func slotsAndPositionsRiseThroughARecoveryARestoreAndAReset() async throws {
+    let nodes = try Nodes(2)
+    let backup = nodes.folder + "/backup"
+    let alone = nodes[1, knowing: 1]
+    var highest: (slot: UInt64, index: UInt64) = (0, 0)
+    func checkAndStop(_ node: Sharded<Ticket>, _ step: Comment) async throws {
+      for number in 0..<20 {
+        let slot = try await node.propose(number, shard: 1)
+        let index = try await node.lastEventPosition(shard: 1).index
+        #expect(slot > highest.slot, step)
+        #expect(index > highest.index, step)
+        highest = (slot, index)
+      }
+      await node.stop()
+    }
+    let first = try await Sharded.start(Ticket(), shards: 2, nodes[1])
+    let second = try await Sharded.start(Ticket(), shards: 2, nodes[2])
+    try await second.backUp(to: backup)
+    try await checkAndStop(first, "founded")
+    await second.stop()
+    try await Sharded.recover(Ticket(), nodes[1], lost: [2])
+    try await checkAndStop(.start(Ticket(), shards: 2, nodes[1]), "recovered")
+    try nodes.wipe([1])
+    try await checkAndStop(.start(Ticket(), shards: 2, alone, restoringFrom: backup), "restored")
+    let snapshots = try nodes.files(of: 1).filter { $0.key.hasPrefix("snapshot-00001") }
+    try nodes.put(snapshots.mapValues { Data(count: $0.count) }, into: 1)
+    #expect(try await Sharded.recover(Ticket(), alone, lost: [], resetting: [1]).resetShards == [1])
+    try await checkAndStop(.start(Ticket(), shards: 2, alone), "reset")
   }
 
   @Test(arguments: [false, true]) func refusalsChangeNothing(isSharded: Bool) async throws {
