@@ -7,7 +7,8 @@ package import Logging
 ///
 /// A node joins any running cluster of its name. Without one, founders begin in the order of their
 /// IDs: each waits until all before it have answered that they are blank too. New nodes therefore
-/// found nothing while the old ones are down, even if they are a majority of a longer peer list.
+/// found nothing while the old ones are down, even if they are a majority of a longer peer list. Nor
+/// does a node found while a peer rejects it, because that peer may be a member.
 package final class ClusterSearch: Endpoint {
   package struct Verdict: Sendable {
     package var founders: [NodeID]
@@ -29,8 +30,12 @@ package final class ClusterSearch: Endpoint {
   private var listener: Listener?
   /// The hellos of running members that have dialled this node. Its peer list may predate them.
   private var callers: [NodeID: Founding] = [:]
+  /// Each lasts for `foundingDelay`, because a reset may hide the next TLS alert.
+  private var rejections: [NodeID: (reason: String, expiry: Instant)] = [:]
 
   private static let interval = Duration.milliseconds(100)
+  /// Spares running peers most of the failing handshakes.
+  private static let intervalWhileRejected = Duration.milliseconds(500)
   private static let reportInterval = Duration.seconds(10)
   /// How long the first founder looks for a cluster. Members redial four times meanwhile.
   private static let foundingDelay = Duration.seconds(2)
@@ -69,7 +74,8 @@ package final class ClusterSearch: Endpoint {
   private func ask() {
     // An answer tells more than a hello, so a caller counts only once it could have been asked.
     let earlier = callers
-    FoundingProbe(
+    rejections = rejections.filter { reactor.now < $0.value.expiry }
+    let probe = FoundingProbe(
       host, names: names, timeouts, resolver: resolver, reactor: reactor, logger: logger
     ) { [self] answers in
       let known = earlier.merging(answers) { $1.isRunning ? $1 : $0 }
@@ -78,8 +84,11 @@ package final class ClusterSearch: Endpoint {
         return completion(verdict)
       }
       report(answers)
-      reactor.schedule(after: Self.interval) { self.ask() }
-    }.start()
+      let interval = rejections.isEmpty ? Self.interval : Self.intervalWhileRejected
+      reactor.schedule(after: interval) { self.ask() }
+    }
+    probe.onRejection = { [self] in rejections[$0] = ($1, reactor.now + Self.foundingDelay) }
+    probe.start()
   }
 
   private func runningCluster(_ answers: [NodeID: Founding]) -> Verdict? {
@@ -97,7 +106,7 @@ package final class ClusterSearch: Endpoint {
   }
 
   private func newCluster(_ answers: [NodeID: Founding]) -> Verdict? {
-    guard let first = proposed.first, !host.isJoining, callers.isEmpty,
+    guard let first = proposed.first, !host.isJoining, callers.isEmpty, rejections.isEmpty,
       !answers.values.contains(where: \.isRunning)
     else { return nil }
     if first == host.node {
@@ -115,6 +124,17 @@ package final class ClusterSearch: Endpoint {
   private func report(_ answers: [NodeID: Founding]) {
     guard reactor.now >= reportAt else { return }
     reportAt = reactor.now + Self.reportInterval
+    if let (peer, rejection) = rejections.min(by: { $0.key < $1.key }) {
+      return logger.warning(
+        """
+        the data folder is empty, and a peer rejects this node, so it neither joins nor founds a \
+        cluster: correct the cluster's name, the peer's address or the certificates
+        """,
+        metadata: [
+          "cluster": "\(host.cluster)", "peer": "\(names[peer] ?? "\(peer)")",
+          "reason": "\(rejection.reason)",
+        ])
+    }
     let silent = proposed.filter { $0 != host.node && answers[$0]?.replica == nil }
     logger.notice(
       """

@@ -30,6 +30,8 @@ final class FoundingProbe: Endpoint {
   private var answers: [NodeID: Founding] = [:]
   private var deadline: Instant
   private var reportAt: Instant?
+  /// Gets each peer that is running but cannot talk with this node, and the reason.
+  var onRejection: ((NodeID, String) -> Void)?
 
   private static let interval = Duration.milliseconds(10)
   /// A proxy in front of an absent peer closes every connection, and a busy peer may close one.
@@ -106,6 +108,7 @@ final class FoundingProbe: Endpoint {
     guard let peer = peer(on: connection) else { return }
     settle(peer)
     guard let (sender, answer) = Founding.decode(frame, cluster: configuration.clusterHash) else {
+      onRejection?(peer, "it belongs to another cluster")
       return
     }
     answers[sender] = answer
@@ -114,6 +117,10 @@ final class FoundingProbe: Endpoint {
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard let peer = peer(on: connection), var question = questions[peer] else { return }
+    // A proxy in front of an absent peer also aborts handshakes.
+    if reason == .tlsFailed, !reason.description.hasSuffix("aborted the handshake") {
+      onRejection?(peer, "\(reason)")
+    }
     question.connection = nil
     question.dueAt = reactor.now + Self.retryDelay
     if reason != .timedOut { question.failures += 1 }
