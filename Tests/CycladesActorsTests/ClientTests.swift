@@ -126,8 +126,16 @@ extension LoopbackNodes {
     #expect(try await client.till().sell("tea") == 1)
     nodes.options.callTimeout = .seconds(1)
     for tls in [nil, nodes.certificates[3]] {
-      await #expect(throws: ReplicationError.self) { try await nodes.connect(tls: tls) }
+      let error = await #expect(throws: ReplicationError.self) { try await nodes.connect(tls: tls) }
+      #expect(error?.message.contains("`tls`") == true)
     }
     for cluster in [client] + clusters { await cluster.stop() }
+  }
+
+  @Test(arguments: [[], ["127.0.0.1"]]) func badAddressesNameTheParameter(list: [String]) async {
+    let error = await #expect(throws: ReplicationError.self) {
+      try await ActorCluster.connect(cluster: "test", to: list, actors: [Till.self])
+    }
+    #expect(error?.code == .badConfiguration && error?.message.hasPrefix("`to`") == true)
   }
 }

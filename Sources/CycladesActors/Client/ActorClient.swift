@@ -30,8 +30,7 @@ final class ActorClient: Sendable {
   private static let connectTimeout = Duration.seconds(10)
 
   init(_ configuration: ReplicatedClientConfiguration) async throws(ReplicationError) {
-    let link = try await configuration.connect(
-      within: min(configuration.requestTimeout, Self.connectTimeout))
+    let link = try await Self.connect(configuration)
     self.link = link
     slots = Mutex(Array(repeating: Slots(), count: link.groupCount))
     do {
@@ -41,6 +40,28 @@ final class ActorClient: Sendable {
       throw ReplicationError(
         error.code == .incompatibleVersion ? error.code : .notDone,
         "cannot call the actors of cluster \"\(configuration.cluster)\": \(error)")
+    }
+  }
+
+  /// Its errors name the parameters of `ActorCluster.connect`.
+  private static func connect(_ configuration: ReplicatedClientConfiguration)
+    async throws(ReplicationError) -> ClientLink
+  {
+    if configuration.addresses.isEmpty {
+      throw ReplicationError(.badConfiguration, "`to` is empty: list some nodes (not done)")
+    }
+    for address in configuration.addresses {
+      try ReplicationError.check(address: address, field: "to")
+    }
+    do {
+      return try await configuration.connect(
+        within: min(configuration.requestTimeout, connectTimeout))
+    } catch {
+      guard error.code == .notDone, !Task.isCancelled else { throw error }
+      throw ReplicationError(
+        .notDone,
+        "\(error.message). Check that `to` has peer addresses of running nodes and, if they use "
+          + "TLS, that `tls` is a certificate that they accept")
     }
   }
 
