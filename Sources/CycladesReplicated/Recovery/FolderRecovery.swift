@@ -111,11 +111,20 @@ struct FolderRecovery {
     if names.isEmpty { return }
     let answering = try host.nodes(
       answeringAt: names, reactor: options, logger: configuration.logger)
-    guard let node = answering.intersection(lost).min() else { return }
-    throw refusal(
-      .notDone,
-      "node \(node) is in `lost`, but still answers. If it has its data, take it out of `lost`; "
-        + "otherwise stop it until this node runs again")
+    if let node = answering.members.intersection(lost).min() {
+      throw refusal(
+        .notDone,
+        "node \(node) is in `lost`, but still answers. If it has its data, take it out of `lost`; "
+          + "otherwise stop it until this node runs again")
+    }
+    // An expired certificate looks like a lost quorum, while the other nodes go on serving.
+    for (node, address) in names.sorted(by: { $0.key < $1.key }) {
+      guard let reason = answering.tlsFailures[node] else { continue }
+      throw refusal(
+        .notDone,
+        "node \(node) is in `lost`, but may still run: \(address) answers (\(reason)). Set `tls` to "
+          + "a certificate that the nodes accept, or stop what listens there")
+    }
   }
 
   /// Throws if the cluster can do without the lost nodes, unless that is due to an earlier call.

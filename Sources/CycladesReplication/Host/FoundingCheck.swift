@@ -119,22 +119,41 @@ extension HostConfiguration {
     .sorted { $0.key < $1.key }.map(\.value)
   }
 
-  /// The nodes of this cluster that answer at some addresses. It blocks for up to five seconds.
+  /// The nodes of this cluster that answer at some addresses, and the reason for each address that
+  /// answers only with TLS and so does not tell its cluster. It blocks for up to ten seconds.
   package func nodes(
     answeringAt names: [NodeID: String], reactor: ReactorConfiguration, logger: Logger
-  ) throws(ReplicationError) -> Set<NodeID> {
+  ) throws(ReplicationError) -> (members: Set<NodeID>, tlsFailures: [NodeID: String]) {
     var quiet = logger
     // The probe's progress message is about founding.
     quiet.logLevel = max(logger.logLevel, .warning)
-    return Set(try probeBlocking(names: names, .init(silent: .seconds(5)), reactor, quiet).keys)
+    let reasons = Lock<[NodeID: String]>([:])
+    func ask(_ reactor: ReactorConfiguration) throws(ReplicationError) -> Set<NodeID> {
+      let answers = try probeBlocking(names: names, .init(silent: .seconds(5)), reactor, quiet) {
+        peer, reason in
+        reasons.withLock { $0[peer] = $0[peer] ?? reason }
+      }
+      return Set(answers.keys)
+    }
+    var members = try ask(reactor)
+    // A TLS port drops a plain hello as a proxy does, and a reset may hide its alert. But it always
+    // shows its certificate, which the system's roots reject.
+    if members.isEmpty, let anonymous = try? TLS() {
+      var secured = reactor
+      secured.frameTLS = anonymous
+      members = try ask(secured)
+    }
+    // The others are of another cluster, which has taken over the address.
+    return (members, reasons.withLock { $0 }.filter { $1.hasPrefix("TLS") })
   }
 
   fileprivate func probeBlocking(
     names: [NodeID: String], _ timeouts: FoundingProbe.Timeouts, _ reactor: ReactorConfiguration,
-    _ logger: Logger
+    _ logger: Logger, onRejection: (@Sendable (NodeID, String) -> Void)? = nil
   ) throws(ReplicationError) -> [NodeID: Founding] {
     let found = Lock<[NodeID: Founding]?>(nil)
-    let thread = try startProbe(names: names, timeouts, reactor, logger) { answers in
+    let thread = try startProbe(names: names, timeouts, reactor, logger, onRejection: onRejection) {
+      answers in
       found.withLock { $0 = answers }
     }
     thread.join()
@@ -150,7 +169,9 @@ extension HostConfiguration {
     logger: Logger
   ) async throws(ReplicationError) -> [NodeID: Founding] {
     let (results, result) = AsyncStream.makeStream(of: [NodeID: Founding].self)
-    let thread = try startProbe(names: names, timeouts, reactor, logger) { result.yield($0) }
+    let thread = try startProbe(names: names, timeouts, reactor, logger, onRejection: nil) {
+      result.yield($0)
+    }
     let found = await results.first { _ in true }
     thread.stop()
     await thread.finished()
@@ -161,18 +182,21 @@ extension HostConfiguration {
   /// The thread ends after `done`.
   fileprivate func startProbe(
     names: [NodeID: String], _ timeouts: FoundingProbe.Timeouts, _ options: ReactorConfiguration,
-    _ logger: Logger, done: @escaping @Sendable ([NodeID: Founding]) -> Void
+    _ logger: Logger, onRejection: (@Sendable (NodeID, String) -> Void)?,
+    done: @escaping @Sendable ([NodeID: Founding]) -> Void
   ) throws(ReplicationError) -> ReactorThread {
     do {
       return try ReactorThread.start(name: "probe", configuration: options, logger: logger) {
         reactor in
-        FoundingProbe(
+        let probe = FoundingProbe(
           self, names: names, timeouts, resolver: NameResolver(reactor), reactor: reactor,
           logger: logger
         ) {
           done($0)
           reactor.stop()
-        }.start()
+        }
+        probe.onRejection = onRejection
+        probe.start()
       }
     } catch {
       throw ReplicationError(.ioFailed, "\(error)")
