@@ -24,7 +24,8 @@ extension AppStatus {
   var text: String {
     let led = shards.count { $0.leader != nil }
     let head =
-      "app \(cluster.escapingControls): \(nodes.count) nodes, \(led) of \(shards.count) shards led"
+      "app \(cluster.escapingControls): \(nodes.count) node\(nodes.count == 1 ? "" : "s"), "
+      + "\(led) of \(shards.count) shards led"
       + (appVersion.map { "; app version \($0)" } ?? "")
     // The blocked waits are among the problems.
     let remarks =
