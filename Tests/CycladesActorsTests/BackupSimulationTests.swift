@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 /// Remembers every transfer, and a mark that only rises.
-distributed actor Purse: DurableActor {
+distributed actor Pouch: DurableActor {
   typealias ActorSystem = ActorCluster
   struct State: Codable {
     var balance = 0
@@ -21,7 +21,7 @@ distributed actor Purse: DurableActor {
   distributed func transfer(_ id: Int, to payee: String) async throws {
     state.balance -= id
     state.sent.append(id)
-    try await send(to: Purse.self, payee) { try await $0.deposit(id, from: key) }
+    try await send(to: Pouch.self, payee) { try await $0.deposit(id, from: key) }
     try await schedule("\(id)", after: .milliseconds(id * 97 % 900)) { try await $0.fire(id) }
   }
 
@@ -31,7 +31,7 @@ distributed actor Purse: DurableActor {
   }
 
   distributed func raise(to mark: Int, after other: String?) async throws {
-    if let other { try await actorSystem.actor(Purse.self, other).raise(to: mark, after: nil) }
+    if let other { try await actorSystem.actor(Pouch.self, other).raise(to: mark, after: nil) }
     state.mark = max(state.mark, mark)
   }
 }
@@ -49,7 +49,7 @@ private final class BackupRun: @unchecked Sendable {
   }
 
   private let folder = NSTemporaryDirectory() + "cyclades-backups-\(UUID())"
-  private let keys = (0..<6).map { "purse \($0)" }
+  private let keys = (0..<6).map { "pouch \($0)" }
   private var backups: [Backup] = []
   private var acknowledged = Set<Int>()
   private var lastID = 0
@@ -61,7 +61,7 @@ private final class BackupRun: @unchecked Sendable {
   func run(seed: UInt64, plantsBug: Bool) throws {
     var options = ActorOptions()
     options.shards = 3
-    try ActorSimulation.run([Purse.self], seed: seed, options: options) { [self] simulation in
+    try ActorSimulation.run([Pouch.self], seed: seed, options: options) { [self] simulation in
       if seed % 4 == 3 { simulation.delayUpgrade(until: .seconds(3)) }
       await withDiscardingTaskGroup { group in
         for _ in 0..<2 { group.addTask { await self.transfer(simulation) } }
@@ -72,7 +72,7 @@ private final class BackupRun: @unchecked Sendable {
     for (index, backup) in backups.enumerated() {
       options.shards = 1 + (Int(seed) + index) % 5
       try ActorSimulation.run(
-        [Purse.self], seed: seed + UInt64(index), options: options, restoringFrom: backup.path
+        [Pouch.self], seed: seed + UInt64(index), options: options, restoringFrom: backup.path
       ) { try await self.audit(backup, $0) }
     }
   }
@@ -109,7 +109,7 @@ private final class BackupRun: @unchecked Sendable {
     while await pause(simulation) {
       lastID += 1
       let id = lastID
-      let payer = simulation.cluster.actor(Purse.self, keys[simulation.random(in: keys.indices)])
+      let payer = simulation.cluster.actor(Pouch.self, keys[simulation.random(in: keys.indices)])
       let payee = keys[simulation.random(in: keys.indices)]
       if (try? await payer.transfer(id, to: payee)) != nil { acknowledged.insert(id) }
     }
@@ -120,8 +120,8 @@ private final class BackupRun: @unchecked Sendable {
     var step = keys.count
     while await pause(simulation) {
       let (mark, index) = step.quotientAndRemainder(dividingBy: keys.count)
-      let purse = simulation.cluster.actor(Purse.self, keys[index + 1])
-      if (try? await purse.raise(to: mark, after: keys[index])) != nil { step += 2 }
+      let pouch = simulation.cluster.actor(Pouch.self, keys[index + 1])
+      if (try? await pouch.raise(to: mark, after: keys[index])) != nil { step += 2 }
     }
   }
 
@@ -131,14 +131,14 @@ private final class BackupRun: @unchecked Sendable {
     }
     await simulation.sleep(for: .milliseconds(simulation.random(in: 0..<1500)))
     await simulation.endFaults()
-    var states: [Purse.State] = []
+    var states: [Pouch.State] = []
     var sent: [Int] { states.flatMap(\.sent).sorted() }
     var received: [Int] { states.flatMap { $0.received.values.joined() }.sorted() }
     var fired: [Int] { states.flatMap(\.fired).sorted() }
     for _ in 0..<30 where states.isEmpty || min(received.count, fired.count) < sent.count {
       await simulation.sleep(for: .seconds(2))
       states = []
-      for key in keys { states.append(try await simulation.cluster.actor(Purse.self, key).read()) }
+      for key in keys { states.append(try await simulation.cluster.actor(Pouch.self, key).read()) }
     }
     let marks = states.map(\.mark)
     try require(

@@ -47,8 +47,8 @@ extension Result {
 struct CallPathTests {
   @Test func allPathsShareOneLog() async throws {
     let nodes = try Nodes(3)
-    var replicas: [Replicated<Journal>] = []
-    for node: NodeID in [1, 2, 3] { replicas.append(try await .start(Journal(), nodes[node])) }
+    var replicas: [Replicated<Numbers>] = []
+    for node: NodeID in [1, 2, 3] { replicas.append(try await .start(Numbers(), nodes[node])) }
     try await withThrowingDiscardingTaskGroup { group in
       for task in 0..<60 {
         let replica = replicas[task % 3]
@@ -110,7 +110,7 @@ struct CallPathTests {
 
   @Test func aCancelledBatchIsUnknownOnceSubmitted() async throws {
     let nodes = try Nodes(3)
-    let alone = try await Replicated.start(Journal(), nodes[1])
+    let alone = try await Replicated.start(Numbers(), nodes[1])
     let task = Task(executorPreference: alone.executor) {
       try await (alone.propose(contentsOf: [1, 2]) + alone.propose(contentsOf: [3])).map(\.summary)
     }
@@ -122,7 +122,7 @@ struct CallPathTests {
 
   @Test func loopsOnTheReactorHoldUpNeitherCommandsNorAStop() async throws {
     let nodes = try Nodes(1)
-    let replica = try await Replicated.start(Journal(), nodes[1])
+    let replica = try await Replicated.start(Numbers(), nodes[1])
     let loop = Task(executorPreference: replica.executor) {
       while !Task.isCancelled { _ = try? await replica.readStale { $0.entries.count } }
     }
@@ -138,12 +138,12 @@ struct CallPathTests {
 
   @Test func shardsRunOnSeveralReactors() async throws {
     let nodes = try Nodes(4)
-    func start(_ node: NodeID, reactors: Int) async throws -> Sharded<Journal> {
+    func start(_ node: NodeID, reactors: Int) async throws -> Sharded<Numbers> {
       var configuration = nodes[node, knowing: max(3, node)]
       (configuration.reactors, configuration.isJoining) = (reactors, node == 4)
-      return try await .start(Journal(), shards: 5, replicationFactor: 2, configuration)
+      return try await .start(Numbers(), shards: 5, replicationFactor: 2, configuration)
     }
-    func check(_ node: Sharded<Journal>, count: Int) async throws {
+    func check(_ node: Sharded<Numbers>, count: Int) async throws {
       for shard in node.shards {
         #expect(
           try await node.read(shard: shard) { $0.entries }

@@ -16,8 +16,8 @@ extension Nodes {
     return configuration
   }
 
-  fileprivate func start(_ node: NodeID, of last: NodeID) async throws -> Replicated<Journal> {
-    try await .start(Journal(), automatic(node, of: last))
+  fileprivate func start(_ node: NodeID, of last: NodeID) async throws -> Replicated<Numbers> {
+    try await .start(Numbers(), automatic(node, of: last))
   }
 
   fileprivate func wipe(_ node: NodeID) throws {
@@ -72,18 +72,18 @@ extension Nodes {
 
   @Test func foundersStartOneAfterAnother() async throws {
     let nodes = try Nodes(4)
-    var all: [Sharded<Journal>] = []
+    var all: [Sharded<Numbers>] = []
     for node: NodeID in [1, 2, 3] {
-      all.append(try await .start(Journal(), shards: 2, nodes.automatic(node, of: 3)))
+      all.append(try await .start(Numbers(), shards: 2, nodes.automatic(node, of: 3)))
     }
     #expect(try await all[2].propose(1, key: "") == 1)
     var fourth = try nodes.automatic(4, of: 4)
     fourth.reactors = 2
-    let shards = await failure { _ = try await Sharded.start(Journal(), shards: 3, fourth) }
+    let shards = await failure { _ = try await Sharded.start(Numbers(), shards: 3, fourth) }
     #expect(shards?.message.contains("`shards` is 3 here") == true)
-    let kind = await failure { _ = try await Replicated.start(Journal(), fourth) }
+    let kind = await failure { _ = try await Replicated.start(Numbers(), fourth) }
     #expect(kind?.message.contains("is sharded") == true)
-    all.append(try await .start(Journal(), shards: 2, fourth))
+    all.append(try await .start(Numbers(), shards: 2, fourth))
     #expect(try await all[0].nodes() == [1, 2, 3, 4])
     for node in all { await node.stop() }
   }

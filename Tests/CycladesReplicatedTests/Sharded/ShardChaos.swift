@@ -87,7 +87,7 @@ struct ShardChaos {
     expected = zip(expected, cluster.placement(on: members)).map { $0.union($1) }
     var isDone = false
     var last: ReplicationError?
-    var caller: ShardNode<Journal>?
+    var caller: ShardNode<Numbers>?
     let finish = { (error: ReplicationError?) in (isDone, last, caller) = (error == nil, error, nil)
     }
     for step in 0..<1200 {

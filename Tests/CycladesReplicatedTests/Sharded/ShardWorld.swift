@@ -9,7 +9,7 @@ import Logging
 @testable import CycladesReplicated
 
 /// The numbers of the commands that a shard has applied, in order.
-struct Journal: QueryableState, Codable {
+struct Numbers: QueryableState, Codable {
   var entries: [Int] = []
 
   mutating func apply(_ number: Int, _ context: ApplyContext) -> Int {
@@ -20,7 +20,7 @@ struct Journal: QueryableState, Codable {
   func answer(_ number: Int) -> Bool { entries.contains(number) }
 }
 
-/// Nodes of a sharded `Journal` in virtual time, with clients that check every outcome.
+/// Nodes of a sharded `Numbers` in virtual time, with clients that check every outcome.
 final class ShardWorld {
   struct Violation: Error, CustomStringConvertible {
     var description: String
@@ -35,7 +35,7 @@ final class ShardWorld {
   var outdated: Set<NodeID> = []
   var paused: Set<NodeID> = []
   /// The running nodes.
-  private(set) var nodes: [NodeID: ShardNode<Journal>] = [:]
+  private(set) var nodes: [NodeID: ShardNode<Numbers>] = [:]
   /// The errors with which nodes stopped by themselves.
   private(set) var failures: [NodeID: ReplicationError] = [:]
   /// By shard, every node that a leader has had as a member.
@@ -47,7 +47,7 @@ final class ShardWorld {
   private(set) var known: [[Int: Int]]
 
   private let folder = NSTemporaryDirectory() + "cyclades-sharded-\(UUID())"
-  private let coder = CommandCoder<Journal>()
+  private let coder = CommandCoder<Numbers>()
   private let plantedBug: HostBug?
   let evictionGrace: Duration?
   private var limits = HostLimits()
@@ -175,7 +175,7 @@ final class ShardWorld {
     do {
       let settings = other ?? settings
       let started = try ShardNode(
-        Journal(), settings, settings.applied(to: host, appVersion: 1),
+        Numbers(), settings, settings.applied(to: host, appVersion: 1),
         addresses: host.peers.mapValues(\.description),
         registration: Registration(addsItself: peers != nil),
         evictionGrace: evictionGrace, reactor: reactor, resolver: resolver, logger: logger
@@ -210,7 +210,7 @@ final class ShardWorld {
   }
 
   /// Runs `body` in an iteration of a node's event loop.
-  func on(_ node: NodeID, _ body: @escaping (ShardNode<Journal>) -> Void) {
+  func on(_ node: NodeID, _ body: @escaping (ShardNode<Numbers>) -> Void) {
     reactors[node]!.schedule(after: .zero) { [weak self] in self?.nodes[node].map(body) }
   }
 
@@ -244,7 +244,7 @@ final class ShardWorld {
 
   /// Makes a call at a node, and runs until it has completed.
   func call<Value>(
-    at node: NodeID, _ body: @escaping (ShardNode<Journal>, @escaping (Value) -> Void) -> Void
+    at node: NodeID, _ body: @escaping (ShardNode<Numbers>, @escaping (Value) -> Void) -> Void
   ) throws -> Value {
     var result: Value?
     on(node) { body($0) { result = .some($0) } }
@@ -294,11 +294,11 @@ final class ShardWorld {
   }
 
   /// Reads a shard, which must have everything that was known before, and nothing twice.
-  private func read(_ shard: Int, at node: ShardNode<Journal>, _ done: @escaping (Bool) -> Void) {
+  private func read(_ shard: Int, at node: ShardNode<Numbers>, _ done: @escaping (Bool) -> Void) {
     let least = lengths[shard]
     node.reader.read(UInt32(shard)) { [weak self] result in
       guard let self, case .success(let view) = result else { return done(false) }
-      let (fetched, local) = (view as? FetchedState<Journal>, view as? StateView<Journal>)
+      let (fetched, local) = (view as? FetchedState<Numbers>, view as? StateView<Numbers>)
       if fetched == nil { reads.local += 1 } else { reads.fetched += 1 }
       let entries = try! (fetched?.state() ?? local!.state).entries
       if entries.count < least { violation = "shard \(shard) has \(entries.count) of \(least)" }

@@ -24,7 +24,7 @@ private func retrying<Value>(_ body: () async throws -> Value) async throws -> V
 }
 
 /// The message of the `badConfiguration` error that `body` throws.
-private func refusal(_ body: () async throws -> Sharded<Journal>) async throws -> String {
+private func refusal(_ body: () async throws -> Sharded<Numbers>) async throws -> String {
   do {
     try await retrying(body).stop()
     return "it started"
@@ -44,11 +44,11 @@ struct ShardedTests {
     var two = one
     (two.node, two.peers[2], two.directory, two.isJoining) = (2, addresses[1], folder + "/2", true)
     func start(_ configuration: ReplicatedConfiguration, shards: Int = 4, factor: Int = 1)
-      async throws -> Sharded<Journal>
+      async throws -> Sharded<Numbers>
     {
-      try await Sharded.start(Journal(), shards: shards, replicationFactor: factor, configuration)
+      try await Sharded.start(Numbers(), shards: shards, replicationFactor: factor, configuration)
     }
-    func checkReads(at node: Sharded<Journal>) async throws {
+    func checkReads(at node: Sharded<Numbers>) async throws {
       for number in 0..<8 {
         let key = "key \(number)"
         let answers = try await retrying {
@@ -61,7 +61,7 @@ struct ShardedTests {
       }
     }
 
-    try await Sharded.withNode(Journal(), shards: 4, replicationFactor: 1, one) { first in
+    try await Sharded.withNode(Numbers(), shards: 4, replicationFactor: 1, one) { first in
       for number in 0..<8 {
         _ = try await retrying { try await first.propose(number, key: "key \(number)") }
       }
