@@ -106,8 +106,8 @@ func followPrices(
     do {
       for try await change in changes { apply(change) }
       break
-    } catch let error where error.code == .messagesLost {
-      continue
+    } catch {
+      guard error.code == .messagesLost else { throw error }
     }
   }
 }
