@@ -92,6 +92,9 @@ extension TransportTests {
       try await withTidyReactors { group in
         let executor = group.next()
         let (took, stayed) = try await Task(executorPreference: executor) {
+          // Earlier work of the same iteration does not count as sleep.
+          let busyUntil = Instant.current() + .milliseconds(20)
+          while Instant.current() < busyUntil {}
           let start = Instant.current()
           try await executor.sleep(for: .milliseconds(30))
           return (Instant.current() - start, executor.isCurrent)

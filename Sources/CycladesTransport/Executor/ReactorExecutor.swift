@@ -66,7 +66,8 @@ private final class Sleeper: @unchecked Sendable {
     executor.perform { reactor in
       guard !self.isCancelled else { return continuation.resume(.cancelled) }
       self.continuation = continuation
-      self.timer = reactor.schedule(after: duration) {
+      // Timers count from the start of the iteration, which would end the sleep early.
+      self.timer = reactor.schedule(after: duration + (reactor.clock - reactor.now)) {
         self.end(.over)
       } orDropped: {
         self.end(.stopped)
