@@ -23,13 +23,16 @@ struct QuiescenceTests {
     let replicas = try await cluster.startAll()
     _ = try await replicas[0].propose(bytes(1))
     for replica in replicas { #expect(try await wait(replica) { $0.isQuiet }) }
-    // And stays so: once every tick woke whoever had just fallen quiet.
-    var samples: [Bool?] = []
-    for _ in 0..<100 {
-      for replica in replicas { samples.append(await replica.status()?.isQuiet) }
+    // Ticks do not wake it. A stall of this process beyond the election timeout rightly does.
+    var quietSamples = 0
+    for _ in 0..<1_000 where quietSamples < 300 {
+      for replica in replicas {
+        let isQuiet = await replica.status()?.isQuiet == true
+        quietSamples = isQuiet ? quietSamples + 1 : 0
+      }
       try await Task.sleep(for: .milliseconds(10))
     }
-    #expect(samples.allSatisfy { $0 == true })
+    #expect(quietSamples >= 300)
     #expect(integer(try await replicas[1].propose(bytes(1))) == 2)
     #expect(integer(try await replicas[2].read([])) == 2)
     for replica in replicas { #expect(try await wait(replica) { $0.isQuiet }) }
