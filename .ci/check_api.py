@@ -26,6 +26,8 @@ Node = dict[str, Any]
 # What the digester reports although programs still compile: methods that moved into an extension of
 # StoreCommandSender, which StoreClient conforms to, and async methods that now run on the caller's executor.
 COMPATIBLE = {
+    # A `package` protocol. In 0.3.0 its module was no library, so `public_api` cannot see that.
+    "Extension ReplicaHost has removed conformance to ShardMoverHost",
     *(
         f"Func StoreClient.{method} has been removed"
         for method in (
