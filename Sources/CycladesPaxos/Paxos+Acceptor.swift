@@ -102,7 +102,9 @@ extension Paxos {
     // A candidate that has decided less than this replica would need an unbounded promise, so it
     // must fetch the decided entries first; see `reportableAfter`.
     guard ballot >= promised, from > reportableAfter else {
-      reject(ballot, to: sender)
+      // A stalled disk cannot supply those entries, so this replica would only end each election
+      // that the others could win without it.
+      if ballot < promised || !isDiskStalled { reject(ballot, to: sender) }
       return
     }
     if ballot > promised {
