@@ -150,7 +150,7 @@ final class CommandRunner: ServerCommandRunner {
     let arguments = parser.arguments(of: request.rawSpan)
     if arguments.equals(0, "SCRIPT") {
       let directory = node.scripts.directory
-      if arguments.equals(1, "LOAD"), arguments.count == 3 { directory.addLocally(arguments[2]) }
+      if arguments.equals(1, "LOAD"), arguments.count == 3 { _ = directory.load(arguments[2]) }
       if arguments.equals(1, "FLUSH") { directory.flushLocally() }
     } else if arguments.equals(0, "SLOWLOG"), arguments.equals(1, "RESET") {
       node.statistics.slowLog.removeAll()

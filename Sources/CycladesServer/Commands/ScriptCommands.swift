@@ -15,7 +15,7 @@ extension ServerCommands {
       {
         throw .other(flaw)
       }
-      reply.appendBulk(client.node.scripts.directory.addLocally(arguments[2]))
+      reply.appendBulk(client.node.scripts.directory.load(arguments[2]))
     } else if arguments.equals(1, "EXISTS") {
       guard count > 2 else { throw .badSubcommand }
       reply.appendArray(count - 2)

@@ -13,10 +13,11 @@ import CycladesTransport
 /// | NoticeKind u8 | 1 | source |                                     one script that was asked for
 /// | NoticeKind u8 | 2 | reactor u8 | number u64 |                    the end of the answer
 /// | NoticeKind u8 | 3 |                                              SCRIPT FLUSH
+/// | NoticeKind u8 | 4 | SHA-1 [40] |                                 that script is of SCRIPT LOAD
 /// ```
 final class ScriptDirectory: Feature {
   private enum Form: UInt8 {
-    case lookup, source, end, flush
+    case lookup, source, end, flush, loaded
   }
 
   private struct Lookup {
@@ -50,12 +51,17 @@ final class ScriptDirectory: Feature {
     return (source, name)
   }
 
-  /// Caches a script on this reactor, and returns its SHA-1.
-  @discardableResult
-  func addLocally(_ source: RawSpan) -> String { cache.note(source).name }
+  private func addLocally(_ source: RawSpan) { _ = cache.note(source) }
+
+  /// SCRIPT LOAD on this reactor; returns the SHA-1.
+  func load(_ source: RawSpan) -> String {
+    let name = cache.note(source).name
+    cache.markLoaded(named: Array(name.utf8).rawSpan)
+    return name
+  }
 
   /// Empties the cache of this reactor.
-  func flushLocally() { cache.removeAll() }
+  func flushLocally() { cache = ScriptCache() }
 
   /// Empties the cache of this reactor and those of the other nodes.
   func flush() {
@@ -110,6 +116,7 @@ final class ScriptDirectory: Feature {
     case .source: addLocally(notice.extracting(2..<notice.byteCount))
     case .end: endLookup(notice, at: peer)
     case .flush: flushLocally()
+    case .loaded: cache.markLoaded(named: notice.extracting(2..<notice.byteCount))
     }
   }
 
@@ -121,6 +128,10 @@ final class ScriptDirectory: Feature {
       guard let source = source(named: lookup.extracting(start..<end)) else { continue }
       var notice = Self.notice(.source)
       notice.append(contentsOf: source.bytes)
+      cluster.host.notify(notice.bytes.rawSpan, to: peer)
+      guard cache.isLoaded(named: lookup.extracting(start..<end)) else { continue }
+      notice = Self.notice(.loaded)
+      notice.append(lookup.extracting(start..<end))
       cluster.host.notify(notice.bytes.rawSpan, to: peer)
     }
     var notice = Self.notice(.end)
