@@ -40,6 +40,17 @@ def fill(store: Store, key: str, call: str, count: int) -> None:
         store.ask("EVAL", script, "1", key, str(first), str(min(count, first + 9_999)))
 
 
+def fill_pending(store: Store, consumers: int, then: str = "PING") -> None:
+    """Makes a stream with a million pending entries, which the consumers have got in turns."""
+    fill(store, "key", ADD["stream"], MILLION)
+    store.ask("XGROUP", "CREATE", "key", "group", "0")
+    count = 1000 if consumers == 1 else 1
+    read = f"'XREADGROUP', 'GROUP', 'group', i % {consumers}, 'COUNT', {count}, 'STREAMS', KEYS[1], '>'"
+    for _ in range(MILLION // 10_000):
+        store.ask("EVAL", f"for i = 1, {10_000 // count} do redis.call({read}) end return 1", "1", "key")
+    store.ask(*then.split())
+
+
 def timed(connection: socket.socket, request: bytes) -> float:
     """The seconds until a short reply arrives."""
     began = time.perf_counter()
@@ -112,6 +123,12 @@ def main() -> None:
             for kind, count, command in REMOVALS:
                 prepare = functools.partial(fill, key="key", call=ADD[kind], count=count)
                 compare(f"{command}, {kind} of {count:,}", prepare, encode(command.split()))
+            removal = "XGROUP DELCONSUMER key group 0"
+            for consumers in (1, 2):
+                prepare = functools.partial(fill_pending, consumers=consumers)
+                compare(f"XGROUP DELCONSUMER, 1 of {consumers}, a million pending", prepare, encode(removal.split()))
+                prepare = functools.partial(prepare, then=removal)
+                compare("XTRIM key MAXLEN 0 after that", prepare, encode(["XTRIM", "key", "MAXLEN", "0"]))
             compare("SET of 250 MB", lambda store: store.ask("DEL", "key"), encode(["SET", "key", "v" * 250 * MILLION]))
 
 

@@ -373,6 +373,49 @@ void cyc_node_remove_range(cyc_node **slot, uint64_t from, uint64_t to, cyc_tree
   if (first > 0) merge(node, first - 1, garbage);
 }
 
+static void sift_leaf(
+    cyc_node **slot, const uint64_t *ranks, uint64_t count, uint64_t base, summary *removed) {
+  uint8_t *items = AS_LEAF(*slot)->items, *kept = items;
+  const uint8_t *at = items;
+  for (uint64_t i = 0; i < count; base = ranks[i++] + 1) {
+    const uint8_t *gone = skip_items(at, ranks[i] - base);
+    memmove(kept, at, (size_t)(gone - at));
+    kept += gone - at;
+    cyc_tree_item item;
+    at = read_item(gone, &item);
+    removed->sum += item_hash(&item);
+  }
+  const uint32_t size = (uint32_t)(at - kept);
+  removed->bytes += size;
+  cyc_leaf_splice(slot, (uint32_t)(kept - items), size, 0)->head.fill -= (uint16_t)count;
+}
+
+void cyc_node_remove_ranks(
+    cyc_node **slot, const uint64_t *ranks, uint64_t count, uint64_t base, summary *removed,
+    cyc_tree_garbage *garbage) {
+  if (own(slot)->level == 0) {
+    sift_leaf(slot, ranks, count, base, removed);
+    return;
+  }
+  inner *node = AS_INNER(*slot);
+  /* From the last child on, so that the places of the remaining ones stay valid. */
+  base += cyc_node_count(*slot);
+  for (unsigned i = node->head.fill; count != 0;) {
+    const uint64_t end = count;
+    base -= node->counts[--i];
+    while (count != 0 && ranks[count - 1] >= base) count--;
+    if (count == end) continue;
+    cyc_node_remove_ranks(&node->children[i], ranks + count, end - count, base, removed, garbage);
+    note_child(node, i);
+    if (node->counts[i] == 0) {
+      cyc_node_release(node->children[i], garbage);
+      shift_children(node, i, -1);
+    } else if (is_small(node->children[i])) {
+      merge(node, i, garbage);
+    }
+  }
+}
+
 /* ---- Values -----------------------------------------------------------------------------------*/
 
 /* Goes down to the leaf of a rank, making the way there this tree's own. */

@@ -105,6 +105,11 @@ void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_garbage *garbage);
 /* Removes a range of items, but not all. */
 void cyc_node_remove_range(cyc_node **slot, uint64_t from, uint64_t to, cyc_tree_garbage *garbage);
 
+/* Removes the items at ascending ranks, which count from `base`, and adds them to `removed`. */
+void cyc_node_remove_ranks(
+    cyc_node **slot, const uint64_t *ranks, uint64_t count, uint64_t base, summary *removed,
+    cyc_tree_garbage *garbage);
+
 /* Adds a leaf after the last one. */
 void cyc_node_append_leaf(cyc_node **slot, cyc_node *last);
 

@@ -276,6 +276,48 @@ void cyc_tree_remove_range(cyc_tree *tree, uint64_t from, uint64_t to, cyc_tree_
   shrink(tree, root, garbage);
 }
 
+/* Moves an iterator past a key that lies ahead; false if it is missing. */
+static bool seek(cyc_tree_iterator *iterator, const cyc_tree_key *key) {
+  enum { STEPS_MAX = 64 /* about the cost of a search */ };
+  cyc_tree_item item;
+  for (unsigned i = 0; i < STEPS_MAX && cyc_tree_next(iterator, &item); i++) {
+    if (compare(&item, key) == 0) return true;
+  }
+  const cyc_tree_found found = cyc_tree_find(iterator->tree, key);
+  *iterator = cyc_tree_iterate(iterator->tree, found.rank + found.is_there);
+  return found.is_there;
+}
+
+void cyc_tree_remove_indexed(
+    cyc_tree *tree, uint64_t from, uint64_t to, const uint8_t *prefix, uint32_t prefix_length,
+    uint32_t suffix_length, cyc_tree_garbage *garbage) {
+  assert(tree->order == CYC_TREE_KEYED);
+  if (from == to) return;
+  uint64_t *ranks = cyc_table_allocate(NULL, (to - from) * sizeof *ranks), count = 0;
+  uint8_t *bytes = cyc_table_allocate(NULL, prefix_length + suffix_length);
+  memcpy(bytes, prefix, prefix_length);
+  const cyc_tree_key key = {.tail = bytes, .tail_length = prefix_length + suffix_length};
+  cyc_tree_iterator index = cyc_tree_iterate(tree, from), target = cyc_tree_iterate(tree, 0);
+  for (cyc_tree_item item; index.rank < to && cyc_tree_next(&index, &item);) {
+    if (item.key_length < suffix_length) continue;
+    memcpy(bytes + prefix_length, item.key + item.key_length - suffix_length, suffix_length);
+    if (!seek(&target, &key) || target.rank > from) continue;
+    if (count == 0 || target.rank - 1 > ranks[count - 1]) ranks[count++] = target.rank - 1;
+  }
+  cyc_tree_remove_range(tree, from, to, garbage);
+  if (count != 0) {
+    summary removed = {0};
+    cyc_node *root = tree->root;
+    cyc_node_remove_ranks(&root, ranks, count, 0, &removed, garbage);
+    tree->digest -= removed.sum;
+    tree->bytes -= removed.bytes;
+    tree->count -= count;
+    shrink(tree, root, garbage);
+  }
+  free(bytes);
+  free(ranks);
+}
+
 /* What the item at a rank adds to the digest. */
 static uint64_t digest_share(const cyc_tree *tree, uint64_t rank) {
   if (tree->order == CYC_TREE_INDEX || tree->is_dirty) return 0;

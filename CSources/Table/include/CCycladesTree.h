@@ -119,6 +119,12 @@ void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_garbage *garbage);
  * and leaves their nodes to the garbage list. */
 void cyc_tree_remove_range(cyc_tree *tree, uint64_t from, uint64_t to, cyc_tree_garbage *garbage);
 
+/* Removes a range of a keyed tree that is an index, and the earlier items that it refers to. Their
+ * keys are `prefix` followed by the end of a key in the range. Changes each leaf once. */
+void cyc_tree_remove_indexed(
+    cyc_tree *tree, uint64_t from, uint64_t to, const uint8_t *prefix, uint32_t prefix_length,
+    uint32_t suffix_length, cyc_tree_garbage *garbage);
+
 /* Removes a range of ranks in score order from both trees of a sorted set. O(n). */
 void cyc_tree_remove_scores(cyc_tree *trees, uint64_t from, uint64_t to, cyc_tree_garbage *garbage);
 

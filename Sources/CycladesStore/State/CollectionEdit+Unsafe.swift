@@ -18,6 +18,14 @@ extension CollectionEdit {
       trees, UInt64(range.lowerBound), UInt64(range.upperBound), cyc_table_garbage(table))
   }
 
+  /// Removes the pending entries of a stream's consumer, given their ranks in its own section.
+  func removePending(owned ranks: Range<Int>, _ group: [UInt8]) {
+    let prefix = StreamKey.pending(group)
+    unsafe cyc_tree_remove_indexed(
+      trees, UInt64(ranks.lowerBound), UInt64(ranks.upperBound), prefix, UInt32(prefix.count),
+      UInt32(MemoryLayout<StreamID>.size), cyc_table_garbage(table))
+  }
+
   /// Removes the items of a list, hash or set at some ranks, which are in ascending order.
   func remove(at ranks: some BidirectionalCollection<Int>) {
     guard isMost(ranks.count) else {

@@ -155,16 +155,13 @@ extension Shard {
   private mutating func removeConsumer(
     _ consumer: [UInt8], of group: [UInt8], _ key: RawSpan
   ) -> Int64 {
-    let ids =
-      withStream(at: key) { stream in
-        stream.ranks(of: StreamKey.owned(group, consumer)).map { stream.id(at: $0) }
-      } ?? []
+    let owned = withStream(at: key) { $0.ranks(of: StreamKey.owned(group, consumer)) } ?? 0..<0
     let wasThere = table.edit(key, .stream, creates: false) { edit in
-      for id in ids { edit.removePending(id, group, StreamDelivery(to: consumer, time: 0)) }
+      edit.removePending(owned: owned, group)
       return edit.remove(StreamKey.consumer(group, consumer).rawSpan)
     }
     if wasThere == true { notify(.stream, "xgroup-delconsumer", key) }
-    return Int64(ids.count)
+    return Int64(owned.count)
   }
 }
 
