@@ -88,14 +88,15 @@ public struct StoreServerConfiguration: Sendable {
   ///
   /// A longer one is a protocol error, as in Redis. This limits what a client may send. APPEND and
   /// SETRANGE may build values of up to 512 MiB on every node.
-  public var maximumValueBytes: Int {
-    get { chosenValueBytes ?? 512 << 20 }
-    set { chosenValueBytes = newValue }
-  }
-  private var chosenValueBytes: Int?
+  public var maximumValueBytes = StoreServerConfiguration.defaultValueBytes
+  private static let defaultValueBytes = 512 << 20
+  /// Larger values are uploaded in pieces, so timeouts need not allow for them.
+  static let usualEntryValueBytes = 16 << 20
   /// The largest value that fits into one log entry. Below cluster version 6 nothing is uploaded in
-  /// pieces, so a limit that was set applies here too, at the price of longer election timeouts.
-  var entryValueBytes: Int { chosenValueBytes ?? 16 << 20 }
+  /// pieces, so a limit other than the default applies here too.
+  var entryValueBytes: Int {
+    maximumValueBytes == Self.defaultValueBytes ? Self.usualEntryValueBytes : maximumValueBytes
+  }
   /// The memory limit for this node's keys and values (`maxmemory`), in bytes; `nil` for no limit.
   ///
   /// Once any node reaches its limit, all nodes refuse commands that may need more memory with
@@ -113,9 +114,8 @@ public struct StoreServerConfiguration: Sendable {
   var memoryCeiling: Int?
   /// The eviction policy: which keys are evicted when this node reaches its memory limit.
   ///
-  /// With eviction, commands are refused only if memory still grows, by a sixteenth of the limit or
-  /// 16 MiB, whichever is more. Use the same policy on all nodes. `CONFIG SET maxmemory-policy`
-  /// changes it at run time.
+  /// Writers that outrun eviction wait for it, and are refused only if nothing can be evicted. Use
+  /// the same policy on all nodes. `CONFIG SET maxmemory-policy` changes it at run time.
   public var memoryPolicy = MemoryPolicy.noEviction
   /// This node's failure zone, such as a rack or data centre.
   ///

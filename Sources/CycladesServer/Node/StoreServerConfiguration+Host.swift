@@ -62,7 +62,8 @@ extension StoreServerConfiguration {
     // The extra megabyte is for a command's other arguments. Collection elements may have been
     // built up on the server, and must fit an entry when a shard is split.
     host.limits.commandBytesMax = max(entryValueBytes, StoreLimits.elementBytesMax) + (1 << 20)
-    host.limits.expectedCommandBytesMax = entryValueBytes + (1 << 20)
+    host.limits.expectedCommandBytesMax =
+      min(entryValueBytes, Self.usualEntryValueBytes) + (1 << 20)
     host.limits.requestBytesPendingMax = max(
       host.limits.requestBytesPendingMax, 2 * host.limits.commandBytesMax)
     host.limits.timeoutNanoseconds = UInt64(max(timeout / .nanoseconds(1), 0))
