@@ -245,11 +245,11 @@ fuzz-shuffle: setup ## Fuzz MapReduce's decoders of files and shuffle data for F
 	Tests/Fuzz/shuffle.sh $(FUZZ_SECONDS)
 
 .PHONY: simulate
-ifneq ($(filter $(NAME),nodes transactions steady scale all),)
+ifneq ($(filter $(NAME),nodes transactions caches steady scale all),)
 simulate:
 	@$(call run,simulate-$(NAME))
 else
-simulate: build ## Run SEEDS simulated groups with faults; or ARGS=nodes, transactions, steady, scale or all.
+simulate: build ## Run SEEDS simulated groups with faults; or ARGS=nodes, transactions, caches, steady, scale or all.
 	.build/release/cyclades simulate --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 endif
 
@@ -262,6 +262,10 @@ simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults
 	done
 	@echo 'The seeds replayed exactly.'
 
+.PHONY: simulate-caches
+simulate-caches: build ## Run SEEDS simulated caches with faults, which must evict what is needed and no more.
+	.build/release/cyclades simulate --nodes --cache --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
+
 .PHONY: simulate-transactions
 simulate-transactions: build ## Compare TRANSACTION_SEEDS runs of scripts and large moves across shards with one shard.
 	.build/release/cyclades simulate --transactions --seeds $(TRANSACTION_SEEDS) --jobs $(JOBS) $(ARGS)
@@ -270,6 +274,7 @@ simulate-transactions: build ## Compare TRANSACTION_SEEDS runs of scripts and la
 bugs: build ## Plant each known bug in Paxos and in transactions, and print how many seeds find it.
 	.build/release/cyclades simulate --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
 	.build/release/cyclades simulate --nodes --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
+	.build/release/cyclades simulate --nodes --cache --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
 	.build/release/cyclades simulate --transactions --bugs --seeds $(BUG_SEEDS)
 
 .PHONY: simulate-scale
@@ -299,7 +304,7 @@ upgrade-test: tools build built-examples ## Upgrade servers and actor nodes of e
 NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test dependent allocations bugs redis-tests \
   simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors app-backups chart engines \
   app-chart tutorial crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench operating jobs \
-  sharding rdb-files macros test-runner compile-benchmarks interfaces
+  simulate-caches sharding rdb-files macros test-runner compile-benchmarks interfaces
 
 # One step, because both compile into .build/api.
 .PHONY: interfaces
@@ -428,7 +433,7 @@ installation: tools package ## Test the package and the HTTP port: the quick par
 	$(OPERATING) "$(CYCLADES_PYTHON)" -m unittest test_package test_http
 
 .PHONY: operating
-operating: package built-examples ## Test the package, the HTTP port, the page in Chromium, and the alerts in Prometheus.
+operating: package built-examples ## Test the package, caches, bad disks, the HTTP port, the page in Chromium, and the alerts in Prometheus.
 	@.ci/setup test_programs operating "$(TOOLS)/operating"
 	$(OPERATING) WORKER=$(EXAMPLES)/ActorWorker "$(TOOLS)/operating/bin/python3" -m unittest discover \
 	  --start-directory Tests/Operating $(ARGS)
@@ -553,11 +558,11 @@ built-ladder: setup
 	  $(if $(filter .build/ladder,$(LADDER_BUILD)),--disable-default-traits) $(BUILD_FLAGS)
 
 .PHONY: bench
-ifneq ($(filter $(NAME),ladder store scaling client shards sizes scraping failover paxos propose ring transport mapreduce),)
+ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover paxos propose ring transport mapreduce),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=ladder, store, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport or mapreduce.
+bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport or mapreduce.
 	@.ci/setup etcd postgresql duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif
@@ -588,6 +593,10 @@ allocations: build ## Count the allocations of commands, log entries and actors'
 .PHONY: bench-store
 bench-store: build bench-tools ## The store's throughput and memory from `make bench`, without its second build.
 	@$(BENCH) --only store memory $(ARGS)
+
+.PHONY: bench-cache
+bench-cache: build bench-tools ## Measure a cache's hit rate and memory beside Valkey, and how full it stays under faults.
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/cache.py --peer "$(VALKEY)" $(ARGS)
 
 .PHONY: bench-scaling
 bench-scaling: build bench-tools ## Project the throughput of 3, 6 and 12 nodes, beside Valkey Cluster.

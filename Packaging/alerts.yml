@@ -37,6 +37,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found a replica that differs from the others"
           description: Read the log of the node, and check the hardware.
+      - alert: CycladesDiskStalled
+        expr: cyclades_disk_stalled == 1
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a stalled disk"
+          description: The node cannot help to commit writes. Check the disk, and do not stop another node.
+      - alert: CycladesDiskSlow
+        expr: avg_over_time(cyclades_disk_slow[2m]) > 0.5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} needs half a second or more for a write"
+          description: Check the disk, and what else uses it.
       - alert: CycladesDiskFull
         expr: cyclades_disk_full == 1
         for: 30s

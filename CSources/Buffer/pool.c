@@ -27,9 +27,12 @@
 
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 enum { CHUNK_BYTES = 2 << 20, PAGE_BYTES = 4096 };
 enum { SMALL, MEDIUM, LARGE, CLASSES };
+// The mark of a free block.
+enum { RECENT, IDLE, RELEASED };
 enum { KEPT_BLOCKS = 16, KEPT_BYTES = 32 << 20, FIT = 4 };
 
 typedef struct cyc_chunk {
@@ -138,6 +141,24 @@ static void pool_trim(cyc_pool *pool) {
     *link = chunk->next;
     unmap_bytes(pool, chunk->bytes, CHUNK_BYTES);
     free(chunk);
+  }
+}
+
+void cyc_pool_release_idle(cyc_pool *pool) {
+  uint32_t recent = 0;
+  for (cyc_block *block = pool->kept; block && block->mark == RECENT; block = block->next) {
+    block->mark = IDLE;
+    recent++;
+  }
+  pool_keep(pool, recent, KEPT_BYTES);
+  const size_t page = (size_t)getpagesize();
+  for (int size_class = 0; size_class < CLASSES; size_class++) {
+    if (class_capacity[size_class] < page) continue;
+    // Free lists are ordered by age.
+    cyc_block *block = pool->free[size_class];
+    for (; block && block->mark != RELEASED; block = block->next) {
+      if (++block->mark == RELEASED) madvise(block->bytes, block->capacity, MADV_DONTNEED);
+    }
   }
 }
 
@@ -272,6 +293,7 @@ void cyc_block_return(cyc_block *block) {
   assert(block->references == 0 && pool->statistics.taken_blocks > 0);
   pool->statistics.taken_blocks--;
   pool->statistics.taken_bytes -= block->capacity;
+  block->mark = RECENT;
   if (block->home) {
     uint32_t size_class = block->home->size_class;
     block->home->taken--;

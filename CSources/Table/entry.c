@@ -21,12 +21,9 @@
 #include <xxhash.h>
 
 #include <assert.h>
-#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
 enum { CHUNK = 4096, PREALLOCATE_MAX = 1 << 20 };
 
@@ -47,23 +44,6 @@ void *cyc_table_allocate(void *old, size_t bytes) {
   void *memory = old == NULL ? malloc(bytes) : realloc(old, bytes);
   if (memory == NULL) cyc_table_exhausted(bytes);
   return memory;
-}
-
-/* glibc extends a thread's heap page by page, with a system call and a fault for each: a third of a
- * restart. A block just below its thresholds for mapping and trimming extends it in one step. */
-size_t cyc_table_extend_heap(void) {
-  enum { BYTES = 120 << 10, POPULATE_WRITE = 23 /* since Linux 5.14 */ };
-  const uintptr_t page = (uintptr_t)getpagesize();
-  void *volatile block = malloc(BYTES);
-  if (block != NULL) madvise((void *)((uintptr_t)block / page * page), BYTES, POPULATE_WRITE);
-  free(block);
-  return BYTES;
-}
-
-void cyc_table_tune_allocator(void) {
-#ifdef M_MXFAST
-  mallopt(M_MXFAST, 0);
-#endif
 }
 
 uint64_t cyc_entry_hash(const uint8_t *key, uint32_t length, uint64_t seed) {
@@ -162,6 +142,8 @@ cyc_entry *cyc_entry_clone(const cyc_entry *entry) {
   clone->is_compact = entry->is_compact;
   clone->value_length = entry->value_length;
   clone->kind = entry->kind;
+  clone->period = entry->period;
+  clone->uses = entry->uses;
   cyc_zeros_copy(cyc_entry_value(clone), cyc_entry_value_const(entry), entry->value_length);
   for (unsigned i = 0; i < cyc_entry_tree_count(clone); i++) {
     cyc_tree_share(&cyc_entry_trees(clone)[i]);

@@ -7,9 +7,9 @@
 #include <string.h>
 
 /*
- *   0      8         12          16      20      22     23     24
- *   | u64  | u32     | u32       | u32   | u16   | u8   | u8   | key | cyc_wide | value |
- *   | hash | key len | value len | timer | epoch | bits | kind |
+ *   0      8         12          16      20      22      23     24
+ *   | u64  | u32     | u32       | u32   | u16   | u8    | u8   | key | cyc_wide | value |
+ *   | hash | key len | value len | timer | usage | epoch | kind |
  *
  * Only an entry with room for a long value is *wide*. The others compute what `cyc_wide` holds.
  * `epoch` and `pinned` are the snapshot's (snapshot.c), `uses` and `period` tell how much the key
@@ -22,10 +22,10 @@ struct cyc_entry {
   uint32_t is_compact : 1; /* the value is a collection in the encoding of compact.c */
   uint32_t value_length;
   uint32_t timer;    /* 1 + place in the heap; 0 when there is no deadline */
-  uint16_t epoch;    /* of the snapshot that must not visit this entry (again); 0 for none */
+  uint16_t period : 11; /* of the last use */
+  uint16_t uses : 5;
+  uint8_t epoch : 7;  /* of the snapshot that must not visit this entry (again); 0 for none */
   uint8_t pinned : 1; /* waits in the snapshot's queue, which does not own it */
-  uint8_t uses : 3;
-  uint8_t period : 4; /* of the last use */
   uint8_t kind;      /* what the value is: the caller's byte */
   uint8_t bytes[];
 };

@@ -123,7 +123,10 @@ bool cyc_snapshot_preserve(cyc_table *table, cyc_entry *entry, cyc_change change
 }
 
 void cyc_snapshot_note_new(cyc_table *table, cyc_entry *entry) {
-  if (table->snapshot != NULL) entry->epoch = table->epoch;
+  const cyc_snapshot *snapshot = table->snapshot;
+  const bool is_ahead = snapshot != NULL && !snapshot->has_taken && !snapshot->walked
+      && entry->hash >= snapshot->cursor;
+  entry->epoch = is_ahead ? table->epoch : 0;
 }
 
 bool cyc_snapshot_take_space(cyc_table *table, const cyc_space *space) {
@@ -147,6 +150,8 @@ uint64_t cyc_snapshot_bytes(const cyc_table *table) {
 
 /* ---- Reading ----------------------------------------------------------------------------------*/
 
+enum { EPOCH_MAX = 127 };
+
 static void forget_epochs(cyc_table *table) {
   uint64_t position = 0;
   do {
@@ -163,7 +168,7 @@ static void forget_epochs(cyc_table *table) {
 
 cyc_table_state cyc_table_snapshot_begin(cyc_table *table) {
   assert(table->snapshot == NULL);
-  if (table->epoch == UINT16_MAX) {
+  if (table->epoch == EPOCH_MAX) {
     forget_epochs(table);
     table->epoch = 0;
   }
@@ -207,14 +212,18 @@ static void walk(cyc_table *table, cyc_snapshot *snapshot) {
     for (unsigned lane = 0; lane < cyc_lanes_of(b); lane++) {
       if (b->tags[lane] == 0) continue;
       cyc_entry *entry = b->lanes[lane];
+      const bool is_marked = entry->epoch == table->epoch;
+      entry->epoch = 0;
       /* An entry before the cursor was read when buckets were narrower. */
-      if (entry->hash < snapshot->cursor || entry->epoch == table->epoch) continue;
+      if (entry->hash < snapshot->cursor || is_marked) continue;
       push(snapshot, (kept){entry, cyc_heap_deadline(&space->heap, entry), false});
     }
   }
   if (snapshot->count > 1) sort_queue(snapshot);
   snapshot->cursor = next;
   snapshot->walked = next == 0;
+  /* The walk has cleared every mark. */
+  if (snapshot->walked) table->epoch = 0;
   /* The next bucket's entries load while these are written out. */
   const cyc_bucket *ahead = cyc_space_bucket(space, next, &next);
   for (unsigned lane = 0; lane < cyc_lanes_of(ahead); lane++) {

@@ -24,7 +24,7 @@ enum {
 
 cyc_table *cyc_table_create(uint64_t seed) {
   cyc_table *table = cyc_table_allocate(NULL, sizeof *table);
-  *table = (cyc_table){.seed = seed, .prepared = PREPARED_MIN};
+  *table = (cyc_table){.seed = seed, .prepared = PREPARED_MIN, .usage.led_periods = CYC_PERIODS};
   cyc_space_open(&table->space);
   return table;
 }
@@ -44,6 +44,7 @@ void cyc_table_destroy(cyc_table *table) {
   cyc_retired_free(&table->retired, UINT64_MAX, &table->garbage);
   cyc_tree_sweep(&table->garbage, UINT64_MAX);
   free(table->undo);
+  free(table->usage.last_uses);
   free(table);
 }
 
@@ -166,7 +167,7 @@ static bool find(
     cyc_table *table, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at) {
   if (!cyc_space_find(&table->space, hash, key, length, at)) return false;
   if (!cyc_table_is_expired(table, cyc_entry_at(*at))) {
-    cyc_usage_note(table, cyc_entry_at(*at));
+    cyc_usage_note(&table->usage, &table->space, cyc_entry_at(*at));
     return true;
   }
   cyc_table_report_expiry(table, *at);
@@ -183,10 +184,15 @@ static cyc_entry *look_up(const cyc_table *table, const uint8_t *key, uint32_t l
   return cyc_table_is_expired(table, entry) ? NULL : entry;
 }
 
-cyc_table_item cyc_table_get(const cyc_table *table, const uint8_t *key, uint32_t length) {
+cyc_table_item cyc_table_peek(const cyc_table *table, const uint8_t *key, uint32_t length) {
+  const cyc_entry *entry = look_up(table, key, length);
+  return entry == NULL ? (cyc_table_item){0} : cyc_table_item_of(table, entry);
+}
+
+cyc_table_item cyc_table_get(cyc_table *table, const uint8_t *key, uint32_t length) {
   cyc_entry *entry = look_up(table, key, length);
   if (entry == NULL) return (cyc_table_item){0};
-  cyc_usage_note(table, entry);
+  cyc_usage_note(&table->usage, &table->space, entry);
   return cyc_table_item_of(table, entry);
 }
 
@@ -224,17 +230,24 @@ static cyc_entry *add(
   cyc_entry *entry = cyc_entry_create(hash, key, length, capacity);
   table->counts[cyc_class_of(table, entry)].keys++;
   cyc_snapshot_note_new(table, entry);
-  cyc_usage_note_new(table, entry);
+  cyc_usage_note_new(&table->usage, &table->space, entry);
   if (table->is_undoable) cyc_undo_note_new(table, entry);
   cyc_space_insert(&table->space, entry);
   return entry;
+}
+
+static void set_timer(cyc_table *table, cyc_entry *entry, uint64_t deadline) {
+  const bool becomes_evictable =
+      table->usage.policy.is_volatile && entry->timer == 0 && deadline != CYC_DEADLINE_NONE;
+  cyc_heap_set(&table->space.heap, entry, deadline);
+  if (becomes_evictable) cyc_usage_note_new(&table->usage, &table->space, entry);
 }
 
 void cyc_table_reinstate(cyc_table *table, cyc_entry *entry, uint64_t deadline) {
   table->counts[cyc_class_of(table, entry)].keys++;
   cyc_snapshot_note_new(table, entry);
   cyc_space_insert(&table->space, entry);
-  cyc_heap_set(&table->space.heap, entry, deadline);
+  set_timer(table, entry, deadline);
   cyc_table_recount(table, entry);
   balance(table);
 }
@@ -286,11 +299,11 @@ void cyc_table_put(
   if (!is_new && cyc_table_is_expired(table, cyc_entry_at(at))) cyc_table_report_expiry(table, at);
   cyc_entry *entry = is_new ? add(table, hash, key, length, value_length)
                             : renew(table, at, key, length, value_length);
-  cyc_usage_note(table, entry);
+  if (!is_new) cyc_usage_note(&table->usage, &table->space, entry);
   entry->kind = kind;
   cyc_entry_assign(entry, value, value_length);
   if (kind & CYC_KIND_TREES) cyc_entry_sum_trees(entry);
-  cyc_heap_set(&table->space.heap, entry, deadline);
+  set_timer(table, entry, deadline);
   cyc_table_recount(table, entry);
   if (is_new) balance(table);
 }
@@ -326,7 +339,7 @@ bool cyc_table_set_deadline(
   cyc_entry *entry = cyc_entry_at(at);
   cyc_table_discount(table, entry);
   preserve(table, entry, 0, 0);
-  cyc_heap_set(&table->space.heap, entry, deadline);
+  set_timer(table, entry, deadline);
   cyc_table_recount(table, entry);
   return true;
 }
@@ -445,7 +458,7 @@ bool cyc_table_copy(
 
 bool cyc_table_copy_from(
     cyc_table *table, const cyc_table *other, const uint8_t *key, uint32_t length) {
-  const cyc_table_item item = cyc_table_get(other, key, length);
+  const cyc_table_item item = cyc_table_peek(other, key, length);
   return put_copy(table, &item, key, length);
 }
 
@@ -460,7 +473,7 @@ bool cyc_table_move_from(cyc_table *table, cyc_table *other, const uint8_t *key,
   const uint64_t deadline = cyc_table_detach(other, at);
   cyc_table_remove(table, key, length);
   entry->hash = cyc_entry_hash(key, length, table->seed);
-  cyc_usage_note_new(table, entry);
+  cyc_usage_note_new(&table->usage, &table->space, entry);
   cyc_table_reinstate(table, entry, deadline);
   return true;
 }

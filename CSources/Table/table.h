@@ -5,6 +5,7 @@
 #include "compact.h"
 #include "space.h"
 #include "timed.h"
+#include "usage.h"
 
 #include <assert.h>
 
@@ -39,10 +40,7 @@ struct cyc_table {
   cyc_expiry_visitor on_expiry; /* may be NULL */
   void *on_expiry_context;
   uint64_t expired_members;
-  uint64_t arrivals;   /* keys that are new in this period */
-  uint64_t hand;       /* where the next keys are that may have to go (usage.c) */
-  uint64_t timer_hand; /* the same among those with a deadline */
-  uint8_t period;
+  cyc_usage usage;
   cyc_retired *retired;
   cyc_tree_garbage garbage;
   cyc_views views;
@@ -52,7 +50,7 @@ struct cyc_table {
   bool is_undoable; /* changes are saved in `undo` */
   cyc_undo *undo;   /* NULL until it is first used */
   cyc_snapshot *snapshot; /* NULL when none is being read */
-  uint16_t epoch;         /* number of the last snapshot */
+  uint8_t epoch;          /* snapshots since the last one that visited every entry */
 };
 
 cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry);
@@ -138,21 +136,5 @@ bool cyc_undo_take(cyc_table *table, cyc_entry *entry);
 
 /* Takes the table's space, before all keys are removed. */
 void cyc_undo_take_space(cyc_table *table);
-
-/* ---- Usage ------------------------------------------------------------------------------------*/
-
-enum { CYC_PERIODS = 16, CYC_USES_MAX = 7 };
-
-/* Notes that a key is used. */
-static inline void cyc_usage_note(const cyc_table *table, cyc_entry *entry) {
-  const unsigned passed = (unsigned)(table->period - entry->period) % CYC_PERIODS;
-  if (__builtin_expect(passed == 0, 1)) return;
-  const unsigned kept = entry->uses >= passed ? entry->uses - passed + 1u : 0;
-  entry->uses = (kept < CYC_USES_MAX ? kept + 1 : CYC_USES_MAX) & CYC_USES_MAX;
-  entry->period = table->period & (CYC_PERIODS - 1);
-}
-
-/* Called for every entry that is added. */
-void cyc_usage_note_new(cyc_table *table, cyc_entry *entry);
 
 #endif

@@ -279,8 +279,6 @@ static void restore(cyc_table *table, const record *saved) {
     const cyc_entry *old = saved->entry;
     discard(table, old->hash, old->bytes, old->key_length);
     cyc_entry *entry = saved->kind == TAKEN ? saved->entry : cyc_entry_clone(old);
-    entry->uses = old->uses;
-    entry->period = old->period;
     cyc_table_reinstate(table, entry, saved->deadline);
   }
 }

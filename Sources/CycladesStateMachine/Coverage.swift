@@ -4,6 +4,7 @@ internal import Synchronization
 /// no longer tests that code, and the run fails.
 package enum Coverage: UInt64, CaseIterable, Sendable {
   case snapshotInstalled
+  case stateUnloaded
   case snapshotWithOpenTransaction
   case snapshotWithBlockedClient
   case nodeSessionEvicted

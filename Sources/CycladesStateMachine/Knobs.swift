@@ -6,6 +6,8 @@ package struct Knobs: Sendable {
   /// The target size of a part of a snapshot. Encoding or restoring one blocks the event loop, at this
   /// size for well below a millisecond.
   package var snapshotPartBytes = 64 << 10
+  /// From this size on, a state is freed before the snapshot that replaces it is loaded.
+  package var unloadedBytesMin = 1 << 20
   /// The target size of a part of a split, which is one entry of the target's log.
   package var migrationPartBytes = 128 << 10
   /// The target size of a piece of a value that a transaction transfers.

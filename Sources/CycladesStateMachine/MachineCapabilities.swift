@@ -18,6 +18,10 @@ package protocol SweepingMachine: AnyObject {
   func sweep() -> Bool
 }
 
+/// A machine whose users never read a stale state. A replica that is far behind may then free its
+/// state before it loads a snapshot.
+package protocol UnloadableMachine: AnyObject {}
+
 /// A machine that supports one snapshot at a time, and also exports snapshots to backups and jobs.
 package protocol ExportingMachine: AnyObject {
   /// Whether taking a snapshot now would abort an export.

@@ -8,6 +8,16 @@ struct NodeSimulationTests {
     NodeSimulation.Options(folder: FileManager.default.temporaryDirectory.path)
   }
 
+  @Test("a cache under faults evicts what it must and no more")
+  func cache() throws {
+    var options = options()
+    options.isCache = true
+    options.duration = .seconds(4)
+    let report = try NodeSimulation(seed: 3, options: options).run()
+    #expect(report.failure == nil, "\(report)")
+    #expect(report.statistics.transactions > 100)
+  }
+
   @Test("without faults every operation is answered, and nothing is refused or left open")
   func calm() throws {
     var options = options()

@@ -11,7 +11,19 @@ struct EvictionTests {
   /// Has a shard do without about `byteCount` bytes; returns how many keys went.
   @discardableResult
   private static func evict(_ harness: Harness, _ byteCount: Int, _ policy: MemoryPolicy) -> Int {
-    guard let eviction = harness.shard.eviction(of: byteCount, policy) else { return 0 }
+    let offer = harness.shard.offer(byteCount, policy)
+    let count = offer.victims.indices.first { offer.byteCount(ofFirst: $0) >= byteCount }
+    return apply(offer.eviction(ofFirst: count ?? .max), harness)
+  }
+
+  private static func leader(_ policy: MemoryPolicy) -> Harness {
+    let harness = Harness()
+    harness.shard.outbox = Outbox()
+    harness.shard.track(policy, now: 0)
+    return harness
+  }
+
+  private static func apply(_ eviction: [UInt8], _ harness: Harness) -> Int {
     var reply = Reply()
     let context = ApplyContext(group: 0, slot: harness.slot, time: harness.time)
     let before = harness.shard.keyCount
@@ -38,14 +50,14 @@ struct EvictionTests {
     #expect(!policy.isVolatile || gone.allSatisfy { $0.key.starts(with: "ending".utf8) })
     for _ in 0..<100 { Self.evict(harness, .max, policy) }
     #expect(harness.shard.keyCount == (policy.isVolatile ? 2000 : 0))
-    #expect(harness.shard.eviction(of: 1, policy) == nil)
+    #expect(harness.shard.offer(1, policy).victims.isEmpty)
   }
 
   @Test("nothing goes unless a policy says so")
   func none() {
     let harness = Harness()
     _ = harness("SET", "k", "v")
-    #expect(harness.shard.eviction(of: 1, .noEviction) == nil)
+    #expect(harness.shard.offer(1, .noEviction).victims.isEmpty)
   }
 
   @Test("those go first that would end soon")
@@ -58,8 +70,49 @@ struct EvictionTests {
     for _ in 0..<50 { Self.evict(harness, 1, .volatileTTL) }
     let gone = harness.shard.takeEvents().map { Int(String(decoding: $0.key, as: UTF8.self))! }
     #expect(gone.count == 50)
-    // Of sixteen in a row the one that ends first: a seventeenth of the way on the average.
-    #expect(gone.reduce(0, +) / gone.count < 200)
+    #expect(gone.reduce(0, +) / gone.count < 60)
+  }
+
+  @Test func aLateEvictionSparesChangedKeysAndStopsAtItsGoal() {
+    let harness = Self.leader(.volatileLRU)
+    for key in ["a", "b", "c", "d", "e"] { _ = harness("SET", key, "x", "EX", "100") }
+    let eviction = harness.shard.offer(1, .volatileLRU).eviction(ofFirst: 3)
+    _ = harness("PERSIST", "a")
+    _ = harness("SET", "b", "y", "KEEPTTL")
+    #expect(Self.apply(eviction, harness) == 1 && harness("EXISTS", "c") == ":0\r\n")
+    let needless = harness.shard.offer(1, .volatileLRU).eviction(ofFirst: 1)
+    _ = harness("DEL", "a", "b")
+    #expect(Self.apply(needless, harness) == 0)
+  }
+
+  @Test(arguments: [MemoryPolicy.volatileLRU, .volatileLFU], ["GET", "TOUCH", "TTL", "EXISTS"])
+  func usesCountBesideManyUnevictableKeys(policy: MemoryPolicy, command: String) {
+    let harness = Self.leader(policy)
+    _ = harness.run(bytes("MSET" + (0..<5000).map { " \($0) x" }.joined()))
+    let sessions = (0..<20).map { "session:\($0)" }
+    for key in sessions { _ = harness("SET", key, "x", "EX", "100") }
+    for page in 0..<400 {
+      _ = harness("SET", "page:\(page)", "x", "EX", "100")
+      _ = harness(command, sessions[page % 20])
+      if page >= 60 { Self.evict(harness, 1, policy) }
+    }
+    let left = sessions.count { harness("EXISTS", $0) == ":1\r\n" }
+    #expect((left == 20) == ["GET", "TOUCH"].contains(command))
+  }
+
+  @Test func aFrequentKeyOutlastsAScanUntilItsCountHasDecayed() {
+    let harness = Self.leader(.allKeysLFU)
+    func survivesScan() -> Bool {
+      for page in 0..<300 {
+        _ = harness("SET", "\(harness.slot)", "x")
+        if page > 20 { Self.evict(harness, 1, .allKeysLFU) }
+      }
+      return harness("EXISTS", "hot") == ":1\r\n"
+    }
+    for _ in 0..<200 { _ = harness("INCR", "hot") }
+    #expect(survivesScan())
+    for minute: UInt64 in 1...40 { harness.shard.track(.allKeysLFU, now: minute * 60_000) }
+    #expect(!survivesScan())
   }
 
   /// A cache that drops exactly the key that was not used for longest.
@@ -111,7 +164,7 @@ struct EvictionTests {
     "a full cache has what is asked for as often as one that knows every use",
     arguments: [MemoryPolicy.allKeysLRU, .volatileLRU])
   func hits(policy: MemoryPolicy) {
-    let harness = Harness()
+    let harness = Self.leader(policy)
     var (zipf, exact) = (Zipf(count: 5000), ExactLRU())
     var (hits, exactHits, full) = (0, 0, 0)
     for round in 0..<30_000 {

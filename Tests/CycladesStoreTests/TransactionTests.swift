@@ -195,6 +195,16 @@ struct TransactionTests {
     #expect(call.cost("XAUTOCLAIM s none c 5 0") == 0)
   }
 
+  @Test(arguments: [ClusterVersion.v6, .v7]) func watchUnchangedBit(version: ClusterVersion) {
+    let call = Harness(clusterVersion: version)
+    _ = call("SETBIT", "k", "3", "1")
+    let before = versions(call, "k")
+    _ = call("SETBIT", "k", "3", "1")
+    #expect((versions(call, "k") == before) == (version == .v7))
+    _ = call("SETBIT", "k", "8", "0")
+    #expect(versions(call, "k") != before)
+  }
+
   @Test("a key that ends is not as it was")
   func watchExpiry() {
     let call = Harness()

@@ -44,7 +44,7 @@ struct WaitQueuesTests {
     let harness = Harness()
     _ = harness.run(bytes("XGROUP CREATE s g $ MKSTREAM"))
     for id in 0..<2 { _ = apply(attempt("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", id), harness) }
-    _ = apply(harness.shard.eviction(of: 1, .allKeysRandom) ?? [], harness)
+    _ = apply(harness.shard.offer(1, .allKeysRandom).eviction(ofFirst: 1), harness)
     #expect(turns(harness) == [0, 1])
     _ = apply(attempt("BLPOP l 0", 9, WaitOrigin(node: 1, reactor: 0, incarnation: 8)), harness)
     #expect(turns(harness) == [1])

@@ -160,11 +160,16 @@ static void step(cyc_table *table, program *input, uint64_t *time) {
     cyc_table_remove(table, key, length);
   } else if (choice < 78) {
     const bool ends = number % 2 == 0;
-    const cyc_table_item least = cyc_table_eviction_candidate(table, choice % 3, ends);
-    if (least.key == NULL) return;
-    if (ends && least.deadline == CYC_DEADLINE_NONE) abort();
-    memcpy(key, least.key, least.key_length);
-    cyc_table_remove(table, key, least.key_length);
+    const cyc_policy policy = {choice % 4, ends};
+    cyc_victim victims[CYC_VICTIMS_MAX];
+    cyc_table_track(table, policy, true, 0);
+    if (cyc_table_victims(table, policy, true, victims) == 0) return;
+    const cyc_table_key least = victims[0].key;
+    const uint64_t end = cyc_table_peek(table, least.bytes, least.length).deadline;
+    if (ends && end == CYC_DEADLINE_NONE) abort();
+    memcpy(key, least.bytes, least.length);
+    cyc_table_remove(table, key, least.length);
+    cyc_table_note_eviction(table, true);
   } else if (choice < 85) {
     cyc_table_set_deadline(table, key, length, deadline);
   } else if (choice < 93) {

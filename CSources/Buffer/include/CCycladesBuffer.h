@@ -70,6 +70,9 @@ cyc_block *cyc_block_take(cyc_pool *pool, size_t min_capacity);
 /// log's. Allocations that may fail pass it as `spared`.
 uint64_t cyc_pool_reserve(const cyc_pool *pool);
 
+/// Returns the pages of the blocks that have been free since the last call to the system.
+void cyc_pool_release_idle(cyc_pool *pool);
+
 /// As cyc_block_take, but leaves `spared` bytes of the budget to others.
 cyc_block *cyc_block_take_sparing(cyc_pool *pool, size_t min_capacity, uint64_t spared);
 

@@ -12,6 +12,7 @@
  *   undo.c      the undo log
  *   locks.c     the locks of transactions (CCycladesLocks.h)
  *   usage.c     access statistics and eviction
+ *   allocator.c the tuning of malloc
  *   tree.c      ordered collections, which values may consist of (CCycladesTree.h)
  *   search.c    their lookups and changes by key
  *   node.c      the nodes of their trees
@@ -69,6 +70,9 @@ typedef void (*cyc_table_visitor)(void *context, const cyc_table_item *item);
  */
 void cyc_table_tune_allocator(void);
 
+/* Returns the allocator's free pages to the system. Other threads' allocations wait meanwhile. */
+void cyc_table_release_memory(void);
+
 /* `seed` seeds the hash; replicas of one shard use the same one. A client that knows it can choose
  * colliding keys, which makes lookups linear (hash flooding). */
 cyc_table *cyc_table_create(uint64_t seed);
@@ -93,7 +97,9 @@ typedef struct cyc_key_counts {
 cyc_key_counts cyc_table_counts_of(const cyc_table *table, uint32_t class);
 
 /* Finds a key; the item's `key` is NULL when there is none. O(1). */
-cyc_table_item cyc_table_get(const cyc_table *table, const uint8_t *key, uint32_t length);
+cyc_table_item cyc_table_get(cyc_table *table, const uint8_t *key, uint32_t length);
+/* The same, but it does not count as a use. */
+cyc_table_item cyc_table_peek(const cyc_table *table, const uint8_t *key, uint32_t length);
 
 /* The trees of an item's `compact` collection, for reading. They are valid, and take memory, until
  * the table changes or `cyc_table_release_views` is called. */
@@ -210,15 +216,38 @@ void cyc_table_on_expiry(cyc_table *table, cyc_expiry_visitor visit, void *conte
 
 /* How eviction ranks keys: the key of least merit goes first. */
 typedef enum cyc_merit {
-  CYC_MERIT_NONE, /* all keys are equal */
-  CYC_MERIT_USE,  /* frequent and recent use */
-  CYC_MERIT_TIME  /* a late deadline */
+  CYC_MERIT_NONE,      /* all keys are equal */
+  CYC_MERIT_RECENCY,   /* LRU */
+  CYC_MERIT_FREQUENCY, /* LFU */
+  CYC_MERIT_TIME       /* a late deadline */
 } cyc_merit;
 
-/* The key of least merit among the next few; with `is_volatile`, only keys with a deadline count.
- * Its `key` is NULL if there is none. Successive calls cycle through all keys. Access statistics
- * are local, so replicas may disagree. O(1). */
-cyc_table_item cyc_table_eviction_candidate(cyc_table *table, cyc_merit merit, bool is_volatile);
+typedef struct cyc_policy {
+  cyc_merit merit;
+  bool is_volatile; /* only keys with a deadline are evictable */
+} cyc_policy;
+
+/* Says for which policy uses are recorded, and sets their time, in monotonic milliseconds. */
+void cyc_table_track(cyc_table *table, cyc_policy policy, bool is_leading, uint64_t now);
+
+uint64_t cyc_table_evictable_count(const cyc_table *table, bool is_volatile);
+
+enum { CYC_VICTIMS_MAX = 16 };
+
+typedef struct cyc_victim {
+  cyc_table_key key;
+  double coldness; /* positive, and comparable between tables; the highest goes first */
+} cyc_victim;
+
+/* Writes the coldest of a few hundred keys to `out`, and returns their number. Further calls, with
+ * no change in between, sample other keys until none is left. Replicas may disagree. O(1). */
+uint32_t cyc_table_victims(cyc_table *table, cyc_policy policy, bool is_first, cyc_victim *out);
+
+/* Says that keys were evicted, so that other keys are sampled next. */
+void cyc_table_note_eviction(cyc_table *table, bool is_leading);
+
+/* A different key with a deadline for each number below their count, in no particular order. */
+cyc_table_item cyc_table_sample_expiring(const cyc_table *table, uint32_t number);
 
 /* Sets the time of a table that was restored from another, without removing expired keys. */
 void cyc_table_take_over(cyc_table *table, uint64_t time);
@@ -293,7 +322,7 @@ typedef struct cyc_table_piece {
   bool is_deadlines; /* the items are of the second tree */
 } cyc_table_piece;
 
-/* Returns the sums of the table at this moment. O(1), but O(n) once in 65535 calls. */
+/* Returns the sums of the table at this moment. O(1), but O(n) after 127 unfinished ones in a row. */
 cyc_table_state cyc_table_snapshot_begin(cyc_table *table);
 /* Makes a snapshot that has just begun read listed trees as sorted ones. */
 void cyc_table_snapshot_sort(cyc_table *table);

@@ -19,7 +19,10 @@ final class StoreMonitor: Monitor {
     let sample = try node.value()
     let hasQuorum = sample.hasQuorum && sample.servesData
     if hasQuorum, readiness.needsSurvey { readiness.record(isVoting: try cluster.value().isVoting) }
-    if let obstacle = readiness.obstacle(hasQuorum: hasQuorum) { throw HTTPResponse(503, obstacle) }
+    if let obstacle = readiness.obstacle(hasQuorum: hasQuorum, isDiskStalled: sample.isDiskStalled)
+    {
+      throw HTTPResponse(503, obstacle)
+    }
   }
 
   func permissions(of request: HTTPRequest) throws(HTTPResponse) -> (String) -> Bool {

@@ -14,6 +14,7 @@ struct NodeSeeds {
   let count: UInt64
   let jobs: Int
   let isSteady: Bool
+  let isCache: Bool
 
   /// A run of so many seeds must reach every rare branch.
   private static let coveringSeeds: UInt64 = 200
@@ -60,6 +61,7 @@ struct NodeSeeds {
     try Restart.withDeterministicHashing()
     var options = NodeSimulation.Options(folder: Self.folder)
     options.isSteady = isSteady
+    options.isCache = isCache
     if let seed {
       options.isTracing = true
       let report = try NodeSimulation(seed: seed, options: options).run()
@@ -91,7 +93,7 @@ struct NodeSeeds {
         + "recovery \(tally.slowest / 1_000_000) ms; \(tally.detections)"
         + "\(Int(Double(count) / elapsed)) seeds/s, "
         + "\(Int(Double(tally.virtualTime) / 1e9 / elapsed)) times real time")
-    let missed = Coverage.allCases.filter { !$0.isReached }
+    let missed = Coverage.allCases.filter { !$0.isReached && !isCache }
     if !missed.isEmpty {
       print("rare branches not reached: \(missed.map { "\($0)" }.joined(separator: ", "))")
     }
@@ -104,9 +106,10 @@ struct NodeSeeds {
   /// that finds it.
   func findBugs(named names: [String]) throws {
     try Restart.withDeterministicHashing()
-    let all =
+    let ofStore =
       TransactionBug.allCases.dropLast(TransactionBug.interactive.count).map(\.rawValue)
       + HostBug.ofStore.map(\.rawValue)
+    let all = isCache ? HostBug.ofCaches.map(\.rawValue) : ofStore
     if let unknown = names.first(where: { !all.contains($0) }) {
       throw ValidationError("unknown bug '\(unknown)'. Choose from \(all.joined(separator: ", "))")
     }
@@ -115,6 +118,7 @@ struct NodeSeeds {
       var options = NodeSimulation.Options(folder: Self.folder)
       (options.plantedBug, options.plantedHostBug) = (.init(rawValue: bug), .init(rawValue: bug))
       options.isSteady = isSteady
+      options.isCache = isCache
       if let report = try runAll(options).failures.min(by: { $0.seed < $1.seed }),
         let failure = report.failure
       {

@@ -57,6 +57,10 @@ struct SimulateCommand: ParsableCommand {
     help: "Simulate transactions and scripts across shards, and compare them with a single shard.")
   var transactions = false
 
+  @Flag(
+    help: "With --nodes, use them as a full cache, and check that they evict only what they must.")
+  var cache = false
+
   @Flag(help: "Plant each known bug in turn, and print how many seeds it takes to find it.")
   var bugs = false
 
@@ -82,6 +86,7 @@ struct SimulateCommand: ParsableCommand {
       throw ValidationError(
         "--transactions cannot be combined with --nodes, and takes a lower --seed")
     }
+    guard nodes || !cache else { throw ValidationError("--cache needs --nodes") }
     guard bug.isEmpty || nodes && bugs else {
       throw ValidationError("--bug needs --nodes and --bugs")
     }
@@ -101,12 +106,16 @@ struct SimulateCommand: ParsableCommand {
       return try bugs ? runs.findBugs() : runs.run()
     }
     if nodes, bugs {
-      return try NodeSeeds(seed: nil, first: first, count: seeds, jobs: jobs, isSteady: steady)
-        .findBugs(named: bug)
+      return try NodeSeeds(
+        seed: nil, first: first, count: seeds, jobs: jobs, isSteady: steady, isCache: cache
+      )
+      .findBugs(named: bug)
     }
     if nodes {
       for isSteady in loads {
-        try NodeSeeds(seed: seed, first: first, count: seeds, jobs: jobs, isSteady: isSteady).run()
+        try NodeSeeds(
+          seed: seed, first: first, count: seeds, jobs: jobs, isSteady: isSteady, isCache: cache
+        ).run()
       }
       return
     }

@@ -22,6 +22,7 @@ package protocol MonitoredActors: Sendable {
     let time = ContinuousClock.now
     var isMember = true
     var hasQuorum = false
+    var isDiskStalled = false
   }
 
   private struct State {
@@ -128,7 +129,8 @@ package protocol MonitoredActors: Sendable {
         return "the node is busy, perhaps with a long command"
       }
       guard state.pulse.isMember else { return "the node is not a member of the cluster" }
-      return readiness.obstacle(hasQuorum: state.pulse.hasQuorum)
+      return readiness.obstacle(
+        hasQuorum: state.pulse.hasQuorum, isDiskStalled: state.pulse.isDiskStalled)
     }
   }
 
@@ -155,13 +157,16 @@ package protocol MonitoredActors: Sendable {
         // Without a replica, a reactor would not notice that it is cut off.
         let isCutOff =
           host.held.isEmpty && host.connectedPeers.isEmpty && map?.listedNodes.count != 1
-        return Pulse(isMember: host.isMember(of: map), hasQuorum: host.hasQuorum && !isCutOff)
+        return Pulse(
+          isMember: host.isMember(of: map), hasQuorum: host.hasQuorum && !isCutOff,
+          isDiskStalled: host.diskFault == .stalled)
       }
       guard let part else { return nil }
       parts.append(part)
     }
     let pulse = Pulse(
-      isMember: parts.allSatisfy(\.isMember), hasQuorum: parts.allSatisfy(\.hasQuorum))
+      isMember: parts.allSatisfy(\.isMember), hasQuorum: parts.allSatisfy(\.hasQuorum),
+      isDiskStalled: parts.contains(where: \.isDiskStalled))
     state.withLock { $0.pulse = pulse }
     return pulse
   }

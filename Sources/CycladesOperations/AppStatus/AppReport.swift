@@ -38,7 +38,8 @@ package struct AppReport: Codable, Sendable {
       return AppStatus.Node(
         id: node.id, address: node.peerAddress, zone: node.zone ?? "",
         weight: Double(node.weight) / 100,
-        state: survey.state(of: node), appVersion: view.declaredVersions[node.id], figures: figures)
+        state: survey.state(of: node), appVersion: view.declaredVersions[node.id], figures: figures,
+        diskFault: node.diskFault)
     }
     let actors = samples[groups.node]?.actors.map { own in
       AppStatus.Actors(

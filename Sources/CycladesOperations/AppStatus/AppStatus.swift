@@ -21,6 +21,8 @@ public struct AppStatus: Codable, Sendable, Equatable {
     public let appVersion: Int?
     /// `nil` if the node did not answer, or runs Cyclades 0.3.0 or earlier.
     public let figures: Figures?
+    /// `slow` or `stalled`; `nil` if its disk works.
+    public internal(set) var diskFault: String?
   }
 
   /// What a node reports about itself.

@@ -18,6 +18,7 @@ struct LocalView: Sendable {
   private struct Part: Sendable {
     let groups: [GroupStatus]
     let log: LogStatus
+    let diskFaults: [NodeID: DiskFault]
     var planned: [UInt32: [UInt32]] = [:]
     var appVersions: [UInt32: Int] = [:]
 
@@ -25,6 +26,7 @@ struct LocalView: Sendable {
       groups = (0..<UInt32(host.groupCount)).filter(host.configuration.share.has).map(
         host.status(of:))
       log = host.logStatus
+      diskFaults = host.diskFaults
       for group in groups {
         planned[group.id] = map?.voters(of: group.id).map(\.rawValue)
         appVersions[group.id] = (host.appMachine(of: group.id) as? any AppMachine)?.appVersion
@@ -55,6 +57,10 @@ struct LocalView: Sendable {
       view.parts.append(part)
     }
     view.addGroups()
+    for (index, node) in view.report.nodes.enumerated() {
+      let fault = view.parts.compactMap { $0.diskFaults[NodeID(node.id)] }.max()
+      view.report.nodes[index].diskFault = fault.map { "\($0)" }
+    }
     return view
   }
 

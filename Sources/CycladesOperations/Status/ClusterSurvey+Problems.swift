@@ -49,6 +49,12 @@ extension ClusterSurvey {
       .critical, "Node", report.nodes.filter { $0.isDiskFull == true }.map(\.id), "has", "have",
       "almost no disk space left. Writes may be refused: free some, or enlarge the disk.")
     add(
+      .critical, "Node", nodes.filter { $0.diskFault == "stalled" }.map(\.id), "has", "have",
+      "a stalled disk, and cannot help to commit writes. Do not stop another node.")
+    add(
+      .warning, "Node", nodes.filter { $0.diskFault == "slow" }.map(\.id), "has", "have",
+      "a slow disk: writes take about half a second or more. Check it, and what else uses it.")
+    add(
       .warning, "Node", down, "is", "are", "down, or unreachable from node \(report.node).")
     add(
       .warning, "Shard",

@@ -16,7 +16,8 @@ package final class Readiness: Sendable {
   }
 
   /// Why the node is not ready; `nil` if it is.
-  package func obstacle(hasQuorum: Bool) -> String? {
+  package func obstacle(hasQuorum: Bool, isDiskStalled: Bool) -> String? {
+    if isDiskStalled { return "the disk is stalled" }
     guard hasQuorum else { return "no quorum" }
     return needsSurvey ? "the node is catching up, and does not vote in all its shards yet" : nil
   }

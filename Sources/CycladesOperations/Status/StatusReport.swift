@@ -25,6 +25,8 @@ public struct StatusReport: Codable, Sendable, Equatable {
     public var isConnected: Bool
     /// `true` if its disk is almost full.
     public var isDiskFull: Bool?
+    /// `slow` or `stalled`; `nil` if its disk works.
+    public var diskFault: String?
     /// Its clock skew in seconds, positive if it is ahead; `nil` if it agrees with the majority.
     public var clockError: Int?
     /// The highest cluster version that its build supports; `nil` until it has connected once.
@@ -33,7 +35,7 @@ public struct StatusReport: Codable, Sendable, Equatable {
     package init(
       id: UInt32, peerAddress: String, weight: UInt32, isDraining: Bool, isAway: Bool? = nil,
       zone: String? = nil, clusterAddress: String? = nil, plainAddress: String? = nil,
-      isConnected: Bool, isDiskFull: Bool? = nil, clockError: Int? = nil,
+      isConnected: Bool, isDiskFull: Bool? = nil, diskFault: String? = nil, clockError: Int? = nil,
       supportedVersion: UInt32? = nil
     ) {
       self.id = id
@@ -46,6 +48,7 @@ public struct StatusReport: Codable, Sendable, Equatable {
       self.plainAddress = plainAddress
       self.isConnected = isConnected
       self.isDiskFull = isDiskFull
+      self.diskFault = diskFault
       self.clockError = clockError
       self.supportedVersion = supportedVersion
     }

@@ -4,6 +4,9 @@ package enum HostBug: String, CaseIterable, Sendable {
   /// replica ignores a founder with another folder.
   case staleIncarnation
 
+  /// Nodes keep evicting for another whose last report said that it was over its limit.
+  case evictsForSilentNode
+
   /// `add` returns while the node is still a learner.
   case addReturnsEarly
   /// A member change that times out is reported as not done, although it was proposed.
@@ -25,6 +28,7 @@ package enum HostBug: String, CaseIterable, Sendable {
 
   /// By the simulator that finds them.
   package static let ofStore = [staleIncarnation]
+  package static let ofCaches = [evictsForSilentNode]
   package static let ofMemberChanges = [addReturnsEarly, timeoutIsNotDone, removalReturnsEarly]
   package static let ofApps = [silentPeerIsOld, foundsWithoutAsking]
   package static let ofSharded = [forgetsNodeEarly, staleLocalRead, readJoinsBatch]

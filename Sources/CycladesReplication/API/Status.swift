@@ -82,6 +82,20 @@ public struct LogStatus: Sendable {
   public var isDiskFull = false
 }
 
+/// What is wrong with a disk that has space. The raw values are flags of a heartbeat.
+package enum DiskFault: UInt16, Comparable, Sendable {
+  /// Several writes in a row took about half a second or more.
+  case slow = 8
+  /// A write has taken seconds, or never ends.
+  case stalled = 16
+
+  init?(heartbeatFlags flags: UInt16) {
+    self.init(rawValue: flags & (Self.slow.rawValue | Self.stalled.rawValue))
+  }
+
+  package static func < (a: DiskFault, b: DiskFault) -> Bool { a.rawValue < b.rawValue }
+}
+
 /// Which commands a node's disk has room for.
 package enum DiskPressure: Comparable, Sendable {
   case normal

@@ -83,6 +83,8 @@ final class Group {
   private let promisedAtStart: Ballot
   /// Set from an audit's verdict against this replica until its state is replaced.
   private(set) var rebuild: StateRebuild?
+  /// Set while the replica has no state: the local events that the core gets afterwards.
+  private var deferredEvents: [Event]?
   /// When this node last was a member or knew a leader, which implies that it is treated as one.
   private var heardAt: UInt64 = 0
   /// When this node last knew of a leader.
@@ -206,6 +208,7 @@ final class Group {
   }
 
   func step(_ event: Event) {
+    if isUnloaded { return postpone(event) }
     if event.needsTick { wake() }
     let wasQuiet = core.isQuiet
     // A quiet group has no ticks.
@@ -227,7 +230,7 @@ final class Group {
   func tick(now: UInt64, present: [NodeID]) {
     if core.leader != nil { ledAt = now }
     step(.tick(now: now))
-    if rebuild != nil { continueRebuild(now: now) }
+    if rebuild != nil, !isUnloaded { continueRebuild(now: now) }
     if leads, !drainExpired(), !hasWork, !expireIfDue(), !staysAwake {
       step(.idle(present: present))
     }
@@ -295,12 +298,38 @@ final class Group {
   /// Installs a durable snapshot in place of the entries up to `slot`.
   func install(_ state: SnapshotAssembly.State, through slot: Slot) {
     precondition(slot > core.applied && !leads, "a snapshot must not set a replica back")
+    let deferred = deferredEvents.take()
     wake()
     adopt(state)
     history?.forget(index, after: slot)
     core.step(.installed(through: slot, schedule: state.head.schedule), into: &effects.value)
     noteState(after: slot)
     runEffects()
+    for event in deferred ?? [] { step(event) }
+  }
+
+  /// Whether the state is to be freed before a snapshot is loaded. An outvoted one is not, because
+  /// its replica keeps voting.
+  var unloadsForSnapshot: Bool {
+    machine is any UnloadableMachine && rebuild == nil
+      && machine.snapshotByteCount ?? 0 >= Knobs.current.unloadedBytesMin
+  }
+
+  var isUnloaded: Bool { deferredEvents != nil }
+
+  /// Gives up the state. Until `install` the core is paused, so it applies and answers nothing.
+  func unload(leaving blank: any StateMachine) -> any StateMachine {
+    deferredEvents = []
+    defer { findCapabilities() }
+    return exchange(&machine, with: blank)
+  }
+
+  @inline(never) private func postpone(_ event: Event) {
+    switch event {
+    // Paxos tolerates lost messages, and the next tick has the time.
+    case .received, .tick: break
+    default: deferredEvents?.append(event)
+    }
   }
 
   private func adopt(_ state: SnapshotAssembly.State) {

@@ -18,6 +18,7 @@ package struct HostMetrics: Sendable {
   package let peers: [NodeID: Bool]
   fileprivate let tls: TLS?
 
+  package let diskFault: DiskFault?
   /// See `ReplicaHost.hasQuorum`.
   package let hasQuorum: Bool
 
@@ -35,6 +36,7 @@ package struct HostMetrics: Sendable {
     }
     self.peers = peers
     hasQuorum = host.hasQuorum
+    diskFault = host.diskFault
     (counters, log, disk) = (host.counters, host.logStatus, host.snapshots.space)
     fsyncTimes = host.storage.counters.writeTimes
     tls = host.reactor.ownFrameTLS
@@ -118,6 +120,10 @@ extension MetricSet {
     gauge("disk_wal_bytes", "The size of the log.", hosts.total(\.log.byteCount))
     gauge("disk_snapshot_bytes", "The size of the snapshots.", hosts.total(\.log.snapshotBytes))
     gauge("disk_full", "Whether the disk is almost full.", hosts.contains(where: \.log.isDiskFull))
+    let fault = hosts.compactMap(\.diskFault).max()
+    gauge(
+      "disk_slow", "Whether writes to the log take about half a second or more.", fault == .slow)
+    gauge("disk_stalled", "Whether a write to the log has taken over 4 seconds.", fault == .stalled)
     guard let disk = hosts.first?.disk, disk.total != .max else { return }
     gauge("disk_free_bytes", "Free space on the disk of the data folder.", disk.free)
     gauge("disk_size_bytes", "The size of the disk of the data folder.", disk.total)

@@ -3,7 +3,7 @@ import CycladesTransport
 import Logging
 
 // Node heartbeats (`pulse` on the wire). They feed the failure detector that all quiet groups
-// share, and carry the sender's wall clock and folder generation.
+// share, and carry the sender's wall clock, folder generation and disk health.
 //
 // In a large cluster, only nodes that share a group exchange fast ones.
 
@@ -54,6 +54,7 @@ extension ReplicaHost {
     if isSlow { peerDirectory.slowPeers.insert(peer) } else { peerDirectory.slowPeers.remove(peer) }
     var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
     heartbeat.flags = Frames.acceptsWatchdog | (isSlow ? Frames.isSlowHeartbeat : 0)
+    heartbeat.flags |= diskFault?.rawValue ?? 0
     heartbeat.token = folderGeneration
     heartbeat.time = reactor.wallClockMilliseconds
     send(&heartbeat, RawSpan(), to: peer)
@@ -69,6 +70,9 @@ extension ReplicaHost {
       peerDirectory.expect(peer, at: now + 2 * Self.slowFactor * configuration.timing.heartbeat)
     }
     noteStalls(in: heartbeat, of: peer)
+    if heartbeat.flags & Frames.fromWatchdog == 0 {
+      knownDiskFaults[peer] = DiskFault(heartbeatFlags: heartbeat.flags)
+    }
   }
 
   /// Marks a peer as present until it times out. If it was absent, wakes the quiet groups, which

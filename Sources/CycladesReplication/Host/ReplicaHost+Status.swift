@@ -21,6 +21,11 @@ extension ReplicaHost {
       isMembershipUnconfirmed: core?.isMembershipUnconfirmed ?? false)
   }
 
+  /// The last slot in the state of a group's local replica; 0 if it has no state.
+  package func appliedSlot(of group: UInt32) -> Slot {
+    member(Int(group)).map { $0.isUnloaded ? 0 : $0.appliedSlot } ?? 0
+  }
+
   /// Why the last handshake with a peer was refused, and its announcement if that was readable;
   /// `nil` once a handshake has succeeded.
   package func refusal(of peer: NodeID) -> (reason: String, announcement: [UInt8])? {

@@ -70,6 +70,9 @@ public final class ReplicaHost {
   /// The last incarnation with which each peer was re-added.
   var readdedFolders: [NodeID: UInt64] = [:]
   var departures = Departures()
+  /// By node: what its last heartbeat said about its disk, or what this node has logged about its own.
+  var knownDiskFaults: [NodeID: DiskFault] = [:]
+  private var poolReleaseAt: UInt64 = 0
   /// When peers are next checked for lost folders and departures.
   private var peerCheckAt: UInt64 = 0
   /// When the timer of `scheduleIteration(within:)` fires.
@@ -95,6 +98,8 @@ public final class ReplicaHost {
   private static let quickBytes = 160 << 20
   /// How often quiet groups are checked for expired state, in nanoseconds.
   private static let sweepInterval: UInt64 = 500_000_000
+  /// Buffers that were free for this long, in nanoseconds, go back to the system.
+  private static let poolReleaseInterval: UInt64 = 2_000_000_000
   /// In nanoseconds.
   private static let peerCheckInterval: UInt64 = 500_000_000
 
@@ -331,6 +336,10 @@ public final class ReplicaHost {
       for index in held { member(index)?.expireIfDue() }
       if !sweep.isReclaiming { reclaimMemory(from: 0) }
     }
+    if now >= poolReleaseAt {
+      poolReleaseAt = now + Self.poolReleaseInterval
+      reactor.pool.releaseIdleBlocks()
+    }
     awake.keep { replicas[$0]?.core.isQuiet == false }
     if now >= peerCheckAt {
       peerCheckAt = now + Self.peerCheckInterval
@@ -339,6 +348,7 @@ public final class ReplicaHost {
       forgetDepartedPeers()
     }
     storage.tick(now)
+    checkDisk()
     scrub()
     for group in busy.groups {
       forwarders[group].timeOutRequests(now: now)

@@ -12,6 +12,8 @@ protocol SnapshotsHost: SnapshotReceiverHost, SnapshotProviderHost {
   var held: [Int] { get }
   func replica(_ group: Int) -> Group?
   func makeMachine(_ group: Int) -> any StateMachine
+  /// Stops the host.
+  func fail(_ error: ReplicationError, _ message: Logger.Message)
   /// See `EncodingScheduler`.
   func takeTurnToEncode(_ replica: Group) -> Bool
   /// See `SiblingHosts`.
@@ -69,6 +71,7 @@ final class Snapshots: SnapshotWriterOwner {
   /// Segments up to this one are damaged, and are dropped however small the log is.
   private var damagedThrough: UInt64 = 0
   private var receivers: [Int: SnapshotReceiver] = [:]
+  private var loaders: [Int: SnapshotLoader] = [:]
   /// When to pull the next snapshot if the disk is still full.
   private var receiveAgainAt: UInt64 = 0
   /// A loop iteration is scheduled to restore a received frame.
@@ -112,6 +115,7 @@ final class Snapshots: SnapshotWriterOwner {
       writer = nil
     }
     receivers.removeValue(forKey: group)?.cancel()
+    loaders.removeValue(forKey: group)?.cancel()
     retiring.removeAll { $0.id.group == UInt32(group) }
     stored[group] = nil
     // This includes one that was just cancelled but already has its final name.
@@ -130,6 +134,8 @@ final class Snapshots: SnapshotWriterOwner {
     writer?.cancel()
     for receiver in receivers.values { receiver.cancel() }
     receivers.removeAll()
+    for loader in loaders.values { loader.cancel() }
+    loaders.removeAll()
   }
 
   func tick(_ now: UInt64) {
@@ -257,7 +263,7 @@ final class Snapshots: SnapshotWriterOwner {
 
   private func write(_ group: Int, _ now: UInt64) {
     guard let replica = host.replica(group), !replica.core.isOutvoted, !replica.isHalted,
-      receivers[group] == nil
+      receivers[group] == nil, !replica.isUnloaded
     else { return }
     guard replica.core.applied > stored[group]?.slot ?? 0 else {
       // The group waits for a quorum, perhaps for days, and must not pin the log of all others, so
@@ -405,7 +411,7 @@ final class Snapshots: SnapshotWriterOwner {
 
   private func consider(_ offer: WireHeader, from peer: NodeID, _ now: UInt64) {
     let group = Int(offer.group)
-    guard let replica = host.replica(group), offer.count >= 2,
+    guard let replica = host.replica(group), offer.count >= 2, !replica.isUnloaded,
       replica.core.canInstall(through: offer.slot)
         || replica.rebuild?.takesSnapshot(of: offer.slot) == true
     else { return }
@@ -419,9 +425,10 @@ final class Snapshots: SnapshotWriterOwner {
     guard receivers.count < Self.receiversMax, now >= receiveAgainAt || !space.isFull else {
       return
     }
+    let machine = replica.unloadsForSnapshot ? nil : host.makeMachine(group)
     do {
       receivers[group] = try SnapshotReceiver(
-        offer, from: peer, into: host.makeMachine(group), now: now, node: host.node,
+        offer, from: peer, into: machine, now: now, node: host.node,
         cluster: host.cluster, folder: host.folder, reactor: host.reactor, host: host
       ) { [unowned self] in ended($0, group) }
     } catch {
@@ -440,9 +447,9 @@ final class Snapshots: SnapshotWriterOwner {
     case .complete(let state, let snapshot):
       guard let replica = host.replica(group),
         replica.core.canInstall(through: snapshot.slot)
-          || replica.rebuild?.takesSnapshot(of: snapshot.slot) == true
+          || state != nil && replica.rebuild?.takesSnapshot(of: snapshot.slot) == true
       else {
-        host.retired.add(state.machine)
+        if let state { host.retired.add(state.machine) }
         return remove(snapshot)
       }
       if let writer, writer.id.group == snapshot.id.group {
@@ -450,6 +457,7 @@ final class Snapshots: SnapshotWriterOwner {
         writer.cancel()
         self.writer = nil
       }
+      guard let state else { return load(snapshot, into: replica) }
       store(snapshot)
       if replica.core.canInstall(through: snapshot.slot) {
         host.log.installed(group: group, through: snapshot.slot)
@@ -464,6 +472,32 @@ final class Snapshots: SnapshotWriterOwner {
         metadata: [
           "group": "\(group)", "slot": "\(snapshot.slot)", "bytes": "\(snapshot.byteCount)",
         ])
+    }
+  }
+
+  /// Replaces a replica's state without holding both. The old snapshot and the log stay on disk
+  /// until the new state is complete, so a restart can still recover the old one.
+  private func load(_ snapshot: StoredSnapshot, into replica: Group) {
+    let group = replica.index
+    do {
+      loaders[group] = try SnapshotLoader(
+        snapshot, into: host.makeMachine(group), cluster: host.cluster, reactor: host.reactor,
+        retired: host.retired)
+    } catch {
+      remove(snapshot)
+      return ended(.failed(error.message), group)
+    }
+    Coverage.mark(.stateUnloaded)
+    loaders[group]?.start(freeing: replica.unload(leaving: host.makeMachine(group))) {
+      [unowned self] result in
+      loaders[group] = nil
+      switch result {
+      case .success(let state): ended(.complete(state, snapshot), group)
+      case .failure(let error):
+        remove(snapshot)
+        host.fail(
+          error, "stopping: cannot load a peer's snapshot; a restart recovers the old state")
+      }
     }
   }
 }

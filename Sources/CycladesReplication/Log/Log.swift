@@ -56,6 +56,7 @@ final class Log: FileCompletion {
     static let folderSynced: UInt64 = 3
     static let write: UInt64 = 4
     static let dropSynced: UInt64 = 5
+    static let probe: UInt64 = 6
   }
 
   private static let zeroChunk = 1 << 20
@@ -99,6 +100,7 @@ final class Log: FileCompletion {
   /// A moving average.
   private var typicalWriteBytes = 0
   private(set) var commitWait = CommitWait()
+  private(set) var monitor = DiskMonitor()
   private var writing = false
   private var writingSince: UInt64 = 0
   /// When the last write ended, in nanoseconds of the reactor's clock.
@@ -243,6 +245,7 @@ final class Log: FileCompletion {
         &inFlight, place, isContiguous: isDirect, pool: reactor.pool, into: &slices)
       writing = true
       writingSince = reactor.now.nanoseconds
+      monitor.writeBegan(byteCount: byteCount)
       if isDirect { counters.joinedBytes += UInt64(byteCount) }
       writer!.write(slices, byteCount: byteCount, at: head, completion: self, token: Token.write)
       slices.removeAll(keepingCapacity: true)
@@ -292,8 +295,8 @@ final class Log: FileCompletion {
       zeroing = false
       if result < 0 { return fail(Files.failure("sync", path, Int32(-result))) }
       flush()
-    case Token.dropSynced:
-      dropping = false
+    case Token.dropSynced, Token.probe:
+      if token == Token.probe { monitor.ended(.probe) } else { dropping = false }
       if result < 0 { return fail(Files.failure("sync folder", folder.path, Int32(-result))) }
     default:
       writing = false
@@ -308,6 +311,7 @@ final class Log: FileCompletion {
       return
     }
     writeEnded = nil
+    monitor.ended(.write)
     writing = false
     idleSince = reactor.now.nanoseconds
     if failed { return }
@@ -389,7 +393,9 @@ final class Log: FileCompletion {
   }
 
   private func closeWhenIdle() {
-    if isClosed || writing || zeroing || dropping || folder.superblock.isBusy { return }
+    if isClosed || writing || zeroing || dropping || monitor.isProbing || folder.superblock.isBusy {
+      return
+    }
     isClosed = true
     // If this fails, the next start merely knows less about what was durable.
     if !failed { try? storeMark() }
@@ -403,9 +409,12 @@ final class Log: FileCompletion {
 // MARK: - The superblock
 
 extension Log {
-  /// Retries a write that lacked space. Records the durable position in the superblock, at most once
-  /// a second.
+  /// Probes an idle disk, and retries a write that lacked space. Records the durable position in the
+  /// superblock, at most once a second.
   func tick(_ now: UInt64) {
+    if !failed, !isStopping, monitor.tick(now) {
+      reactor.sync(folder.descriptor, completion: self, token: Token.probe)
+    }
     if isOutOfSpace {
       isOutOfSpace = false
       flush()

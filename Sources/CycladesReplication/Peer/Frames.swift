@@ -14,6 +14,7 @@ enum Frames {
   static let fromWatchdog: UInt16 = 2
   /// On a heartbeat: the next one follows only after the slow interval.
   static let isSlowHeartbeat: UInt16 = 4
+  // `DiskFault` has the next flags of a heartbeat.
 
   /// The kind of a `reply` frame, stored in its flags.
   enum ReplyKind: UInt16 {

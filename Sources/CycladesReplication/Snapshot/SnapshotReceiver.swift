@@ -12,10 +12,10 @@ protocol SnapshotReceiverHost: AnyObject {
 ///
 /// A few frames are requested ahead. They may arrive in any order, because the source reads them
 /// from disk, and missing ones are requested again. The replica keeps its old state until the new
-/// one is complete and durable.
+/// one is complete and durable. Without a machine it writes only the file, for a `SnapshotLoader`.
 final class SnapshotReceiver: FrameFileOwner {
   enum End {
-    case complete(SnapshotAssembly.State, StoredSnapshot)
+    case complete(SnapshotAssembly.State?, StoredSnapshot)
     case failed(String)
   }
 
@@ -29,7 +29,9 @@ final class SnapshotReceiver: FrameFileOwner {
   /// Whether another thread has the machine, to decode its state.
   private var isDecoding = false
   private var isCancelled = false
-  private var assembly: SnapshotAssembly
+  private var assembly: SnapshotAssembly?
+  /// The index of the next frame to write.
+  private var next = 0
   private var file: FrameFile!
   private var state: SnapshotAssembly.State?
   /// By index: frames that have arrived and are not restored yet.
@@ -43,13 +45,13 @@ final class SnapshotReceiver: FrameFileOwner {
   /// The most frames that are requested ahead.
   private static let framesAhead: Int = 8
   /// Backpressure: no more frames are requested while this many bytes wait for the disk.
-  private static let backlogMax: Int = 8 << 20
+  private static let backlogMax: Int = 2 << 20
   private static let retryTimeout: UInt64 = 500_000_000
   private static let abortTimeout: UInt64 = 5_000_000_000
 
   /// Starts to pull the snapshot that `source` has offered.
   init(
-    _ offer: WireHeader, from source: NodeID, into machine: any StateMachine, now: UInt64,
+    _ offer: WireHeader, from source: NodeID, into machine: (any StateMachine)?, now: UInt64,
     node: NodeID,
     cluster: UInt64, folder: DataFolder, reactor: Reactor, host: any SnapshotReceiverHost,
     ended: @escaping (End) -> Void
@@ -63,7 +65,7 @@ final class SnapshotReceiver: FrameFileOwner {
     self.reactor = reactor
     (machine as? any AppMachine)?.defersDecoding = true
     frameCount = Int(offer.count)
-    assembly = SnapshotAssembly(id, machine)
+    assembly = machine.map { SnapshotAssembly(SnapshotID(offer), $0) }
     progressAt = now
     askedAt = now
     file = try FrameFile(
@@ -76,16 +78,16 @@ final class SnapshotReceiver: FrameFileOwner {
   func cancel() {
     file.discard()
     isCancelled = true
-    if !isDecoding { host.retired.add(assembly.machine) }
+    if !isDecoding, let assembly { host.retired.add(assembly.machine) }
   }
 
   /// The state is complete, and is being decoded or made durable.
-  private var isComplete: Bool { state != nil }
+  private var isComplete = false
 
   /// Takes a verified frame; one that was not requested is ignored.
   func received(_ header: WireHeader, _ frame: Bytes) {
     guard SnapshotID(header) == id, !isComplete,
-      header.token >= UInt64(assembly.next), header.token < UInt64(asked)
+      header.token >= UInt64(next), header.token < UInt64(asked)
     else { return }
     waiting[Int(header.token)] = (header, frame)
   }
@@ -96,34 +98,37 @@ final class SnapshotReceiver: FrameFileOwner {
   }
 
   /// Whether the next frame has arrived.
-  var canBuild: Bool { waiting[assembly.next] != nil }
+  var canBuild: Bool { waiting[next] != nil }
 
   /// Restores the next frame into the state, and requests more.
   func build(now: UInt64) {
-    guard let (header, frame) = waiting.removeValue(forKey: assembly.next) else { return }
+    guard let (header, frame) = waiting.removeValue(forKey: next) else { return }
     let body = frame.span.extracting(WireHeader.byteCount..<frame.byteCount)
-    let progress: SnapshotAssembly.Progress
+    let isLast = header.kind == .snapshotEnd
     do throws(ReplicationError) {
-      guard let next = try assembly.take(header, body) else {
+      let progress = try assembly?.take(header, body)
+      guard assembly == nil ? isLast == (next == frameCount - 1) : progress != nil else {
         return fail("frame \(header.token) is out of sequence")
       }
-      progress = next
+      if case .complete(let state) = progress { self.state = state }
     } catch {
       return fail(error.message)
     }
+    next += 1
     progressAt = now
     file.append(frame)
-    if case .complete(let state) = progress {
-      self.state = state
-      if let app = state.machine as? any AppMachine { decode(app) } else { file.finish() }
-    } else {
-      ask(now)
+    guard isLast else { return ask(now) }
+    isComplete = true
+    guard let machine = state?.machine, let app = machine as? any AppMachine else {
+      return file.finish()
     }
+    decode(app, machine)
   }
 
-  private func decode(_ app: any AppMachine) {
+  private func decode(_ app: any AppMachine, _ machine: any StateMachine) {
     isDecoding = true
-    let (lent, machine, retired) = (Lock(app), assembly.machine, host.retired)
+    let lent = Lock(app)
+    let retired = host.retired
     reactor.offload("restore") {
       lent.withLock { app in Result { try app.finishRestoring() } }
     } done: { [weak self, weak retired] result in
@@ -136,7 +141,7 @@ final class SnapshotReceiver: FrameFileOwner {
 
   private func ask(_ now: UInt64) {
     guard file.backlog < Self.backlogMax else { return }
-    while asked < frameCount && asked < assembly.next + Self.framesAhead {
+    while asked < frameCount && asked < next + Self.framesAhead {
       if waiting[asked] == nil {
         var header = id.header(.snapshotPull, index: asked, cluster: cluster, node: node)
         host.send(&header, RawSpan(), to: source)
@@ -154,7 +159,7 @@ final class SnapshotReceiver: FrameFileOwner {
       return
     }
     if now - progressAt > Self.abortTimeout { return fail("timed out waiting for the peer") }
-    if now - max(askedAt, progressAt) > Self.retryTimeout { asked = assembly.next }
+    if now - max(askedAt, progressAt) > Self.retryTimeout { asked = next }
     ask(now)
   }
 
@@ -163,10 +168,9 @@ final class SnapshotReceiver: FrameFileOwner {
     ended(.failed(reason))
   }
 
-  func drained(_ file: FrameFile) {}
+  func drained(_ file: FrameFile) { ask(reactor.now.nanoseconds) }
 
   func finished(_ file: FrameFile) {
-    guard let state else { preconditionFailure("a file was finished before its state") }
     ended(.complete(state, StoredSnapshot(id: id, path: file.path, offsets: file.offsets)))
   }
 

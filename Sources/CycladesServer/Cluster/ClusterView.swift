@@ -99,6 +99,16 @@ final class ClusterView {
     }
   }
 
+  /// The size of a command's keys in this reactor's replicas.
+  func localBytes(ofKeysOf command: Command, _ arguments: borrowing Arguments) -> Int {
+    var sum = 0
+    for position in command.keyPositions(of: arguments) {
+      let key = arguments[position]
+      sum += host.shard(UInt32(frozen.table.shard(of: key)))?.usedBytes(of: key) ?? 0
+    }
+    return sum
+  }
+
   /// Whether this node knows a leader for every shard.
   var isServing: Bool {
     // Without a replica, the leader is only a guess, which is not worth thousands of lookups.

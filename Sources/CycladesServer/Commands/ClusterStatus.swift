@@ -114,6 +114,7 @@ struct ClusterStatus {
           plainAddress: cluster.directory.address(of: node, for: .plain)?.description,
           isConnected: cluster.directory.isConnected(to: node),
           isDiskFull: store.memory.fullDisks.contains(node) ? true : nil,
+          diskFault: parts.compactMap { $0.diskFaults[node] }.max().map { "\($0)" },
           clockError: clockErrors[node],
           supportedVersion: store.replicaHost?.compatibility(of: node)?.supportedVersion)
       },

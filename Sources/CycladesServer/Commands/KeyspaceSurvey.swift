@@ -103,6 +103,7 @@ struct KeyspaceSurvey: FanOutCommand {
 extension KeyspaceCounters {
   /// The counters of one reactor.
   fileprivate init(of node: StoreNode) {
+    node.memory.collectEvictions()
     let stats = node.cluster.localShards.reduce(into: KeyspaceStats()) { $0 += $1.keyspaceStats }
     self.init(
       [

@@ -43,7 +43,7 @@ extension ServerCommands {
       // Redis' reply with glibc's allocator.
       reply.appendBulk("Stats not supported for the current allocator")
     case "PURGE":
-      releaseFreeMemory()
+      StoreShard.releaseFreeMemory()
       reply.appendOK()
     default: throw .badSubcommand
     }

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
@@ -23,6 +24,7 @@ struct ReactorReport: Sendable {
   /// Identifies this run of the node; only the first reactor has it.
   var runID: String?
   var log: LogStatus
+  var diskFaults: [NodeID: DiskFault] = [:]
   var statistics: ServerCounters
   var times: CommandTimes
   var clientCount = 0
@@ -51,6 +53,7 @@ extension ReactorReport {
   /// Collects the figures of a node's reactor; nothing here takes long.
   init(_ node: StoreNode) {
     let (cluster, host) = (node.cluster, node.cluster.host)
+    node.memory.collectEvictions()
     self.init(
       groups: host.groups.filter { cluster.share.has($0.id) }, log: host.logStatus,
       statistics: node.statistics.counters, times: node.statistics.times.value)
@@ -61,6 +64,7 @@ extension ReactorReport {
     }
     transactions = cluster.coordinator.counters
     openTransactions = cluster.ledShards.reduce(0) { $0 + $1.store.openTransactionCount }
+    diskFaults = node.replicaHost?.diskFaults ?? [:]
     peakBytes = node.memory.peakBytes
     traffic = node.statistics.traffic.totals
     trafficPerSecond = node.statistics.traffic.rates(at: cluster.reactor.now)

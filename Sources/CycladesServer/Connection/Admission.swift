@@ -27,6 +27,9 @@ final class Admission: WriteGate {
   /// The resource for lack of which commands that may need more are refused.
   var exhausted: Resource? { didSet { updateRestriction() } }
 
+  /// The largest request that may add data. A larger one would not fit into an empty node.
+  var requestBytesMax = Int.max
+
   private let clients: Clients
   private let reactor: Reactor
   private var pause: (scope: Scope, end: Instant, timer: Timer)? { didSet { updateRestriction() } }
@@ -45,7 +48,9 @@ final class Admission: WriteGate {
   var isPaused: Bool { pause != nil }
 
   /// The number of clients that are being held back.
-  var waitingCount: Int { heldBack == nil ? 0 : clients.byAge.count(where: \.isHeldBack) }
+  var waitingCount: Int {
+    heldBack == nil ? clients.throttle.waitingCount : clients.byAge.count(where: \.isHeldBack)
+  }
 
   /// Whether a command is refused for lack of memory or disk space.
   func lacksSpace(for command: Command) -> Bool {

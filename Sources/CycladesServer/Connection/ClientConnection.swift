@@ -70,6 +70,8 @@ final class ClientConnection {
   var slowReader = SlowReader()
   /// Commands and parts of commands that were submitted to shards and have not completed.
   private(set) var submittedCount = 0
+  /// Their share of `WriteThrottle.pendingBytes`.
+  private var pendingGrowth = 0
   private var deferred = DeferredCommands()
   /// An upper bound on the bytes of pushes that the client has not read.
   private var pushedBytes = 0
@@ -263,9 +265,12 @@ final class ClientConnection {
     if case .blocked = barrier { true } else { false }
   }
 
-  /// Whether CLIENT PAUSE or a write hold delays the next command.
+  /// Whether CLIENT PAUSE, a write hold or eviction delays the next command.
   var isHeldBack: Bool {
-    if case .admission = pause { true } else { false }
+    switch pause {
+    case .admission, .eviction: true
+    default: false
+    }
   }
 
   private var isInClientPause: Bool {
@@ -385,6 +390,8 @@ final class ClientConnection {
       guard barrier == nil else { return }
       // The transport offers buffered input again only to a connection that had paused reading.
       reactor.pauseReading(connection)
+    case .eviction:
+      guard clients.throttle.hasTurn(self) else { return }
     case .admission(let admission):
       guard admission.heldBack == nil else { return }
       reactor.pauseReading(connection)
@@ -438,6 +445,7 @@ final class ClientConnection {
   {
     PendingCommand(
       destination: destination, isWrite: isWrite, command: lastCommand!.code, byteCount: byteCount,
+      growth: isWrite ? byteCount + WriteThrottle.keyOverhead : 0,
       startedAt: reactor.now.nanoseconds)
   }
 
@@ -445,11 +453,17 @@ final class ClientConnection {
   func began(_ pending: PendingCommand) {
     order.began(pending)
     window.began(pending)
+    addGrowth(pending.growth)
     clients.replyBudget.began()
     if case .shard(let group) = pending.destination {
       clients.cluster.rebalancer?.shardLoad?.note(group, isPinned: port == .plain)
     }
     submittedCount += 1
+  }
+
+  private func addGrowth(_ byteCount: Int) {
+    pendingGrowth &+= byteCount
+    clients.throttle.pendingBytes &+= byteCount
   }
 
   private func ended(_ pending: PendingCommand, _ sequence: UInt64) {
@@ -459,6 +473,7 @@ final class ClientConnection {
     }
     if pending.isWrite, clients.hasTrackers { node.trackedWriteEnded() }
     window.ended(pending)
+    addGrowth(-pending.growth)
     clients.replyBudget.ended()
     submittedCount -= 1
   }
@@ -641,6 +656,7 @@ final class ClientConnection {
     for command in deferred.queue { _ = clients.compose(command.run) }
     deferred = DeferredCommands()
     clients.replyBudget.ended(submittedCount)
+    addGrowth(-pendingGrowth)
     submittedCount = 0
   }
 

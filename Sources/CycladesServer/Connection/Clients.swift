@@ -7,6 +7,7 @@ final class Clients {
   let cluster: ClusterView
   let statistics: Statistics
   let replyBudget: ReplyBudget
+  let throttle: WriteThrottle
   let windowLimits: ReplyWindow.Limits
   let parser: RequestParser
   /// Accepts little more than AUTH and HELLO need.
@@ -32,6 +33,7 @@ final class Clients {
     self.statistics = statistics
     let (reactor, configuration) = (cluster.reactor, cluster.configuration)
     replyBudget = ReplyBudget(reactor, limitBytes: configuration.replyBytesMax)
+    throttle = WriteThrottle(timeout: configuration.timeout)
     windowLimits = ReplyWindow.Limits(queuedMax: configuration.reactor.sendHighWatermark)
     parser = configuration.makeParser()
     var limits = RequestLimits()
@@ -85,7 +87,10 @@ final class Clients {
   func remove(_ connection: ConnectionID) -> ClientConnection? { table.remove(connection) }
 
   /// Drops all clients, which refer back to the node.
-  func release() { table = ConnectionTable() }
+  func release() {
+    table = ConnectionTable()
+    throttle.release()
+  }
 
   func iterationEnding() {
     stallDetector.iterationEnding(cluster.reactor.now)

@@ -16,6 +16,8 @@ enum ReadPause {
   case invalidations
   /// CLIENT PAUSE or a write hold.
   case admission(Admission)
+  /// The next command waits in the ``WriteThrottle``.
+  case eviction
 }
 
 /// A pending command after which its connection starts no other.

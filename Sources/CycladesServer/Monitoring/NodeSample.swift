@@ -27,6 +27,8 @@ package struct NodeSample: Sendable {
 
   package var hasQuorum: Bool { hosts.allSatisfy(\.hasQuorum) }
 
+  package var isDiskStalled: Bool { hosts.contains { $0.diskFault == .stalled } }
+
   /// Tells which commands a user may run; `nil` if the credentials are wrong, or missing and needed.
   package func permissions(of login: (name: String, password: [UInt8])?) -> ((String) -> Bool)? {
     var user = implicitUser

@@ -1,3 +1,4 @@
+package import CycladesPaxos
 package import CycladesReplication
 package import CycladesStore
 package import CycladesTransport
@@ -43,6 +44,14 @@ package final class HostedStore {
 
   /// The reply that `CYCLADES STATUS` would give.
   package var status: StatusReport { ClusterStatus(node).report }
+
+  /// The size of each replica of a shard on this node, and the last slot that it has applied.
+  package var shardSizes: [(shard: UInt32, applied: Slot, byteCount: Int)] {
+    guard let host = node.replicaHost else { return [] }
+    return host.held.map(UInt32.init).compactMap { group in
+      host.shard(group).map { (group, host.appliedSlot(of: group), $0.ownBytes) }
+    }
+  }
 
   /// The digest of this node's replica of a shard; `nil` if it has none.
   package func digest(of shard: UInt32) -> UInt64? { node.cluster.host.shard(shard)?.digest }

@@ -13,7 +13,10 @@ extension StoreNode {
     from client: ClientConnection
   ) -> Bool {
     var command = requested
-    guard admits(&command, arguments, from: client) else {
+    guard admits(&command, arguments, from: client),
+      !clients.throttle.isEngaged && request.byteCount <= admission.requestBytesMax
+        || admitsGrowth(command, arguments, byteCount: request.byteCount, from: client)
+    else {
       if !client.isHeldBack { statistics.times.value.began(requested.code) }
       return !client.isHeldBack
     }
@@ -89,6 +92,35 @@ extension StoreNode {
     }
     client.pauseReading(.admission(admission))
     return false
+  }
+
+  /// Has a command that may need memory wait for eviction, and rejects one that can never fit.
+  private func admitsGrowth(
+    _ command: Command, _ arguments: borrowing Arguments, byteCount: Int,
+    from client: ClientConnection
+  ) -> Bool {
+    if command.isReadOnly { return true }
+    let isExec = command.scope == .server && command.name == "exec"
+    let wraps =
+      command.flags.contains(.script) || command.scope == .server && command.name == "cyclades"
+    let mayGrow =
+      command.flags.contains(.denyOOM) || isExec && transactions.mayWrite(client)
+      || wraps && scripts.mayWrite(command, arguments)
+    guard mayGrow else { return true }
+    // A script may only look at its arguments, and without eviction it can displace nothing.
+    if byteCount > admission.requestBytesMax, !wraps || clients.throttle.isEnabled {
+      return admission.rejectForSpace(client)
+    }
+    if client.flags.contains(.multi), !isExec { return true }
+    switch clients.throttle.verdict(for: client, byteCount: byteCount) {
+    case .start: return true
+    case .wait: return false
+    case .timedOut:
+      if isExec { transactions.discard(for: client) }
+      return client.reject {
+        $0.appendError("TRYAGAIN timed out waiting for keys to be evicted; not executed")
+      }
+    }
   }
 
   /// As in Redis, a malformed EXEC discards its transaction.

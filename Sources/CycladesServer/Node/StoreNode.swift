@@ -93,7 +93,7 @@ final class StoreNode {
     feed = CommandFeed(clients)
     access = AccessControl(
       users, clients: clients, siblings: Siblings(siblings) { $0.access.stored })
-    memory = MemoryManager(cluster, statistics: statistics, admission: admission, host: siblings)
+    memory = MemoryManager(clients, admission: admission, host: siblings)
     pubSub = PubSub(clients, siblings: Siblings(siblings) { $0.pubSub })
     keyspaceEvents = KeyspaceEvents(cluster, pubSub: pubSub)
     tracking = Tracking(

@@ -172,10 +172,15 @@ final class SharedHost {
 
   // MARK: - Totals
 
-  /// The bytes of keys and values on all reactors, given those on this one.
-  func totalBytes(own: Int) -> Int {
-    reactors[share.index].usedBytes.store(own, ordering: .relaxed)
-    return reactors.reduce(0) { $0 + $1.usedBytes.load(ordering: .relaxed) }
+  /// The bytes of keys and values and the evictable keys on all reactors, given those on this one.
+  func totals(usedBytes: Int, evictableCount: Int) -> (usedBytes: Int, evictableCount: Int) {
+    // In this order, so that no reactor sees the bytes of new keys and takes them for unevictable.
+    reactors[share.index].evictableCount.store(evictableCount, ordering: .relaxed)
+    reactors[share.index].usedBytes.store(usedBytes, ordering: .releasing)
+    return (
+      reactors.reduce(0) { $0 + $1.usedBytes.load(ordering: .acquiring) },
+      reactors.reduce(0) { $0 + $1.evictableCount.load(ordering: .relaxed) }
+    )
   }
 
   /// Clients on all reactors.

@@ -11,6 +11,8 @@ final class StoreReactor: @unchecked Sendable {
   var node: StoreNode?
   /// The bytes of keys and values at the last memory check.
   let usedBytes = Atomic(0)
+  /// The keys that the policy may evict, at that check.
+  let evictableCount = Atomic(0)
   /// The space that the next snapshot needs, and the size of the log, at the last disk check.
   let snapshotBytes = Atomic(0)
   let logBytes = Atomic(0)

@@ -231,9 +231,13 @@ final class Router {
     guard let isWrite = usesLog(kind, to: destination, for: client) else { return false }
     // Count the value that the command creates too, or a whole pipeline would run before memory is
     // checked.
-    let pending = client.pendingCommand(
-      for: destination, isWrite: isWrite,
-      byteCount: byteCount + command.claimedByteCount(of: arguments))
+    let claimed = command.claimedByteCount(of: arguments)
+    var pending = client.pendingCommand(
+      for: destination, isWrite: isWrite, byteCount: byteCount + claimed)
+    if claimed > 0 || command.copiesValues, isWrite, client.clients.throttle.isEnabled {
+      let stored = cluster.localBytes(ofKeysOf: command, arguments)
+      pending.growth += command.copiesValues ? stored : -min(stored, claimed)
+    }
     let id = RequestID(sequence: client.replies.expect(pending))
     let isAuthored = client.flags.contains(.noLoop) && kind == .write
     if isPipelined, !isAuthored, byteCount <= Pipeline.commandBytesMax {

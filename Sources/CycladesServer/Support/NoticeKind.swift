@@ -40,6 +40,8 @@ enum NoticeKind: UInt8 {
   case grantedTurn = 0x72
   /// A client whose transactions keep failing reserves its watched keys, or releases them.
   case watchReservation = 0x73
+  /// A node's eviction lags behind the writes, or no longer does.
+  case evictionLag = 0x74
 
   /// The kind of a notice; `nil` if it is empty or of an unknown kind.
   init?(of notice: RawSpan) {

@@ -6,7 +6,9 @@ import CycladesTransport
 extension NodeCluster {
   /// The initial number of shards, each of which may be split once. With a single shard, its leader
   /// follows the clients.
-  var shardCount: Int { seed % 2 == 0 ? 1 : seed % 8 == 7 ? 4 : 2 }
+  var shardCount: Int {
+    seed % 2 == 0 ? 1 : seed % 8 == 7 ? (options.isCache ? 16 : 4) : 2
+  }
 
   /// Whether shards are automatic: splits then create groups, and merges follow.
   var mergesShards: Bool { options.splitsShards && seed % 5 < 2 }

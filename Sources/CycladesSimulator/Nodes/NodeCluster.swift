@@ -67,6 +67,8 @@ final class NodeCluster {
   var transactionClients: [PipelineClient] = []
   /// The clients of all data types, of exactly-once commands and of backups.
   private var otherWorkloads: OtherWorkloads?
+  /// Replaces all those clients.
+  private var cache: SimulatedCache?
   let admin: AdminClient
   /// Adds and removes nodes; `nil` in runs with a fixed set of nodes.
   private(set) var simulatedOperator: SimulatedOperator?
@@ -111,9 +113,14 @@ final class NodeCluster {
     clientReactor = try Reactor(Self.limits(world, host: nodeCount), logger: Self.silentLogger)
     admin = AdminClient(clientReactor)
     try clientReactor.begin()
+    if options.isCache {
+      cache = SimulatedCache(seed: seed, nodeCount: nodeCount, version: swarm.firstVersion)
+    }
     for index in 0..<options.nodes { add(index, version: swarm.firstVersion) }
     if nodeCount > options.nodes { simulatedOperator = SimulatedOperator(self) }
-    for index in 0..<options.clients { clients.append(RegisterClient(index, self, clientReactor)) }
+    for index in 0..<options.clients where cache == nil {
+      clients.append(RegisterClient(index, self, clientReactor))
+    }
   }
 
   static let silentLogger = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
@@ -189,6 +196,7 @@ final class NodeCluster {
     configuration.supportedVersion = nodes[index].version
     configuration.maximumValueBytes = 1 << 20
     configuration.hostLimits = swarm.hostLimits
+    cache?.configure(&configuration, ofNode: index)
     var limits = Self.limits(world, host: index)
     limits.receiveBlocks = swarm.receiveBlocks
     do {
@@ -282,6 +290,7 @@ final class NodeCluster {
   /// Checks for unexpected divergence, and restarts nodes that stopped themselves, as they must
   /// when a disk fails.
   private func observe() {
+    cache?.observe(self)
     if let message = otherWorkloads?.failure { return fail(.linearizability, message) }
     for index in nodes.indices where nodes[index].wakesAt == nil {
       guard let store = nodes[index].store else { continue }
@@ -302,6 +311,7 @@ final class NodeCluster {
   // MARK: The run
 
   func run() -> NodeSimulationReport {
+    if let cache { return run(cache) }
     for client in clients { client.start() }
     startTransactions()
     otherWorkloads = OtherWorkloads(self)
@@ -316,12 +326,27 @@ final class NodeCluster {
     return report()
   }
 
-  private func heal() {
+  private func run(_ cache: SimulatedCache) -> NodeSimulationReport {
+    cache.start(in: self)
+    scheduleUpgrade()
+    if options.hasFaults { scheduleFault() }
+    drive(until: start + options.duration)
+    endFaults()
+    cache.end(in: self)
+    expectEventually("the replicas do not converge") { isUpgraded() && hasConverged() }
+    return report()
+  }
+
+  private func endFaults() {
     isHealed = true
     clientsIdleUntil = start
     for index in nodes.indices { upgrade(index) }
     actions = []
     healAll()
+  }
+
+  private func heal() {
+    endFaults()
     startTransactions()
     note("all faults are healed")
     let healedAt = world.now

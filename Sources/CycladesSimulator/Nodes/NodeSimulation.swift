@@ -48,6 +48,9 @@ public struct NodeSimulation {
     /// Whether the report has a trace even if nothing failed. The trace then includes the nodes'
     /// logs.
     public var isTracing = false
+    /// Whether the cluster is a full cache, with clients and checks of its own. It then has three
+    /// or five nodes, and fixed shards.
+    package var isCache = false
     /// A planted bug: disks report writes as durable that are not. The run should fail.
     package var disksLie = false
     package var plantedBug: TransactionBug?
@@ -79,6 +82,12 @@ public struct NodeSimulation {
   /// dictionaries is random. Throws if a data folder cannot be created.
   public func run() throws -> NodeSimulationReport {
     let swarm = NodeSwarm(seed: seed, hasFaults: options.hasFaults, isSteady: options.isSteady)
+    var options = options
+    if options.isCache {
+      options.nodes = seed % 3 == 1 ? 5 : 3
+      options.newcomers = 0
+      options.splitsShards = false
+    }
     return try swarm.withLimits {
       let cluster = try NodeCluster(seed: seed, options: options, swarm: swarm)
       defer { cluster.tearDown() }

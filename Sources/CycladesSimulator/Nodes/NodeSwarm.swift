@@ -86,6 +86,7 @@ struct NodeSwarm {
     if keepsLogs { hostLimits.logBytesTarget = 1 << 30 }
     knobs.inlineValueBytesMax = tiny(64...2048) ?? knobs.inlineValueBytesMax
     knobs.entryBytesMax = tiny(1024...16384) ?? knobs.entryBytesMax
+    if random.chance(600) { knobs.unloadedBytesMin = 0 }
   }
 
   /// Runs `body` under the limits that are not part of a node's configuration.

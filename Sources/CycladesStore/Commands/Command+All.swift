@@ -202,7 +202,7 @@ extension Command {
       53, "touch key...", [.readOnly, .fast], keys: .toEnd("RO"), scope: .keys(.sum), .generic,
       since: "3.2.1", "Counts which of the keys exist",
       complexity: "O(N) where N is the number of keys"
-    ) { $0.count($1, &$2) },
+    ) { $0.touch($1, &$2) },
     Command(
       54, "ttl key", [.readOnly, .fast], keys: .one("RO access"), .generic,
       since: "1.0.0", "Returns the time to live of a key in seconds",

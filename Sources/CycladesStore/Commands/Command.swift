@@ -164,6 +164,8 @@ public final class Command: Sendable {
     case pairs
   }
   let growth: Growth?
+  /// Whether it may store a value as large as those of its keys together.
+  package let copiesValues: Bool
 
   init(
     _ code: UInt16, _ syntax: String, _ flags: Flags, keys: KeySpec? = nil,
@@ -195,6 +197,8 @@ public final class Command: Sendable {
     self.tips = tips
     self.replacement = replacement
     self.growth = growth
+    copiesValues =
+      ["copy", "bitop", "sort"].contains(name) || name.hasSuffix("store") && name != "restore"
     self.run = run
   }
 

@@ -32,8 +32,9 @@ extension Shard {
     let (old, mask) = (byte(ofBit: offset, call[0]), Self.mask(ofBit: offset))
     let new = bit == 1 ? old | mask : old & ~mask
     let isLonger = table.find(call[0])?.value.byteCount ?? 0 <= offset / 8
-    table.write(call[0], at: offset / 8, new)
-    if new != old || isLonger { notify(.string, "setbit", call[0]) }
+    let changes = new != old || isLonger
+    if changes || !clusterVersion.has(.unwatchedNoOps) { table.write(call[0], at: offset / 8, new) }
+    if changes { notify(.string, "setbit", call[0]) }
     reply.appendInteger(old & mask == 0 ? 0 : 1)
   }
 

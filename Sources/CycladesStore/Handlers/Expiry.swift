@@ -80,7 +80,7 @@ extension Shard {
   mutating func expiry(
     _ call: borrowing Invocation, _ unit: TimeUnit, _ base: TimeBase, _ reply: inout Reply
   ) {
-    guard let entry = table.find(call[0]) else { return reply.appendInteger(-2) }
+    guard let entry = table.find(call[0], isUse: false) else { return reply.appendInteger(-2) }
     guard let deadline = entry.deadline else { return reply.appendInteger(-1) }
     reply.appendInteger(call.time(until: deadline, unit, base))
   }

@@ -25,26 +25,12 @@ extension Shard {
   }
 
   mutating func delete(_ call: borrowing Invocation, _ reply: inout Reply) {
-    remove(call.arguments, noting: .generic, "del", &reply)
-  }
-
-  /// Evicts keys; see ``StoreShard/eviction(of:_:)``.
-  mutating func evict(_ keys: Arguments, _ reply: inout Reply) {
-    remove(keys, noting: .evicted, "evicted", &reply)
-  }
-
-  private mutating func remove(
-    _ keys: Arguments, noting kind: KeyEvents.Kinds, _ event: StaticString, _ reply: inout Reply
-  ) {
-    prefetch(keys)
+    prefetch(call.arguments)
     var removed: Int64 = 0
-    for index in 0..<keys.count {
-      if kind == .evicted, locks.blocks(keys[index], Footprint.hash(keys[index]), isWrite: true) {
-        continue
-      }
-      guard table.remove(keys[index]) else { continue }
+    for index in 0..<call.count {
+      guard table.remove(call[index]) else { continue }
       removed += 1
-      notify(kind, event, keys[index])
+      notify(.generic, "del", call[index])
     }
     reply.appendInteger(removed)
   }
@@ -65,8 +51,13 @@ extension Shard {
     reply.appendInteger(found)
   }
 
+  mutating func touch(_ call: borrowing Invocation, _ reply: inout Reply) {
+    count(call, &reply)
+    for index in 0..<call.count { _ = table.find(call[index]) }
+  }
+
   mutating func type(_ call: borrowing Invocation, _ reply: inout Reply) {
-    guard let entry = table.find(call[0]) else { return reply.append("+none\r\n") }
+    guard let entry = table.find(call[0], isUse: false) else { return reply.append("+none\r\n") }
     reply.appendSimple(ValueKind(stored: entry.kind).name)
   }
 

@@ -26,7 +26,7 @@ extension StoreShard: TimedMachine {
 extension Shard {
   /// When a key, or the first of its hash fields, expires; `UInt64.max` if none does.
   func nextExpiry(of key: RawSpan) -> UInt64 {
-    guard let entry = table.find(key) else { return .max }
+    guard let entry = table.find(key, isUse: false) else { return .max }
     let own = entry.deadline ?? .max
     guard entry.hasFieldTTLs else { return own }
     return min(own, HashFields(entry, at: table.sums.time).earliestDeadline ?? .max)

@@ -92,6 +92,9 @@ extension StoreShard {
   /// Call it once, early, in a program that mainly runs a store. It affects the whole process.
   public static func tuneAllocator() { cyc_table_tune_allocator() }
 
+  /// Returns the allocator's free pages to the system.
+  package static func releaseFreeMemory() { cyc_table_release_memory() }
+
   /// Runs `body` with leaves of trees that this thread splits at a smaller size, for simulations.
   package static func withLeaves<Result>(of byteCount: Int, _ body: () throws -> Result) rethrows
     -> Result

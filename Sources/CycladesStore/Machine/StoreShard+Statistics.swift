@@ -6,11 +6,7 @@ extension StoreShard {
   /// that have one; 0 where the sample has none.
   package func meanTimesToLive(at time: UInt64, sampleCount: Int) -> [Double] {
     var samples = [(sum: Double, count: Int)](repeating: (0, 0), count: KeyName.databaseCount)
-    let expiring = samples.indices.reduce(0) { $0 + shard.table.counts(of: $1).expiring }
-    for _ in 0..<min(expiring, sampleCount) {
-      guard let key = shard.table.evictionCandidate(.volatileRandom),
-        let deadline = shard.table.deadline(of: key.rawSpan), deadline > time
-      else { continue }
+    for (key, deadline) in shard.table.sampleExpiring(sampleCount) where deadline > time {
       let database = KeyName.database(of: key)
       samples[database].sum += Double(deadline - time)
       samples[database].count += 1

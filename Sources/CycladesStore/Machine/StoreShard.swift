@@ -26,6 +26,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   private let memoryBytesMax: Int
   /// The limit on the size of keys and values while this replica leads; 0 for none.
   package internal(set) var stateBytesMax: UInt64 = 0
+  var evictionCounts = (all: 0, led: 0)
   /// The progress of ``restore(_:)``; `nil` before the first part.
   var restorer: SnapshotRestorer?
   /// Records slow commands, if set.
@@ -240,7 +241,11 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       shard.appendLastIDs(given, &reply)
     case PackedCommand.evictCode:
       guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }
-      shard.evict(given, &reply)
+      evict(given, isConditional: false, &reply)
+    case PackedCommand.evictUnchangedCode where mayWrite:
+      evict(given, isConditional: true, &reply)
+    case PackedCommand.offerCode where !mayWrite:
+      appendOffer(given, &reply)
     case PackedCommand.watchCode:
       guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }
       shard.watch(given, at: context.time, &reply)

@@ -75,6 +75,12 @@ package enum VersionGate {
 
   /// A read across shards names its request, so that the slow log recognises a retry.
   case identifiedReads
+  /// An eviction spares keys that have changed since they were chosen, and stops at a size.
+  case conditionalEvictions
+  /// A `SETBIT` that changes nothing breaks no `WATCH`.
+  case unwatchedNoOps
+  /// `ZINTER` aggregates an infinite score of weight 0 as Redis does.
+  case undefinedWeightedScores
 
   /// The first cluster version with the new behaviour.
   @inline(__always) package var version: ClusterVersion {
@@ -88,7 +94,7 @@ package enum VersionGate {
     case .contentOnlyResults, .trackedEvictions, .verifiedExportSlots, .interactiveTransactions,
       .orderedSmallCollections, .grantedTurns, .largeElements:
       .v6
-    case .identifiedReads: .v7
+    case .identifiedReads, .conditionalEvictions, .unwatchedNoOps, .undefinedWeightedScores: .v7
     }
   }
 }

@@ -106,9 +106,12 @@ internal import CCycladesTable
   /// Whether expired keys or hash fields wait to be removed.
   var hasExpiredKeys: Bool { unsafe cyc_table_has_expired(raw) }
 
+  /// - Parameter isUse: Whether it counts for LRU and LFU.
   @_lifetime(borrow self)
-  borrowing func find(_ key: RawSpan) -> Entry? {
-    let item = unsafe key.withBytes { unsafe cyc_table_get(raw, $0, $1) }
+  borrowing func find(_ key: RawSpan, isUse: Bool = true) -> Entry? {
+    let item = unsafe key.withBytes {
+      unsafe isUse ? cyc_table_get(raw, $0, $1) : cyc_table_peek(raw, $0, $1)
+    }
     guard unsafe item.key != nil else { return nil }
     let value = unsafe RawSpan(_unsafeStart: item.value, byteCount: Int(item.value_length))
     return unsafe _overrideLifetime(Entry(item, value: value, in: raw), borrowing: self)
@@ -136,15 +139,15 @@ internal import CCycladesTable
     unsafe key.withBytes { unsafe cyc_table_cost(raw, $0, $1) }
   }
 
-  func contains(_ key: RawSpan) -> Bool { find(key) != nil }
+  func contains(_ key: RawSpan) -> Bool { find(key, isUse: false) != nil }
 
   func kind(of key: RawSpan) -> ValueKind? {
-    guard let entry = find(key) else { return nil }
+    guard let entry = find(key, isUse: false) else { return nil }
     return ValueKind(stored: entry.kind)
   }
 
   /// A key's expiry time; `nil` if it has no TTL or is missing.
-  func deadline(of key: RawSpan) -> UInt64? { find(key)?.deadline }
+  func deadline(of key: RawSpan) -> UInt64? { find(key, isUse: false)?.deadline }
 
   mutating func put(_ key: RawSpan, kind: UInt8 = 0, _ value: RawSpan, deadline: UInt64?) {
     unsafe key.withBytes { key, keyLength in
@@ -220,21 +223,6 @@ internal import CCycladesTable
 
   /// Frees a bounded part of the memory of removed keys; returns false when none is left.
   mutating func sweep() -> Bool { unsafe cyc_table_sweep(raw) }
-
-  /// The best key to evict among the next few; `nil` if there is none.
-  ///
-  /// It depends on this replica's access statistics, so replicas may disagree.
-  mutating func evictionCandidate(_ policy: MemoryPolicy) -> [UInt8]? {
-    let merit =
-      switch policy {
-      case .noEviction, .allKeysRandom, .volatileRandom: CYC_MERIT_NONE
-      case .allKeysLRU, .allKeysLFU, .volatileLRU, .volatileLFU: CYC_MERIT_USE
-      case .volatileTTL: CYC_MERIT_TIME
-      }
-    let item = unsafe cyc_table_eviction_candidate(raw, merit, policy.isVolatile)
-    guard unsafe item.key != nil else { return nil }
-    return unsafe RawSpan(_unsafeStart: item.key, byteCount: Int(item.key_length)).array
-  }
 
   /// Sets the time, also back. Expired keys stay until `advance` removes them.
   mutating func takeOver(at time: UInt64) { unsafe cyc_table_take_over(raw, time) }

@@ -105,10 +105,12 @@ extension StatusReport {
     }
     let away = nodes.filter { !$0.isConnected }.map(\.id)
     let full = nodes.filter { $0.isDiskFull == true }.map(\.id)
+    let sick = nodes.compactMap { node in node.diskFault.map { "\($0) on node \(node.id)" } }
     let missing = [
       mapLeader == 0 ? "the cluster map has no leader" : nil,
       away.isEmpty ? nil : "out of reach: node \(list(away))",
       voteless.isEmpty ? nil : "without a vote yet: node \(list(voteless))",
+      sick.isEmpty ? nil : "the disk is \(sick.joined(separator: ", "))",
       full.isEmpty ? nil : "disk almost full: node \(list(full)) (make room there, or stop it)",
     ].compactMap { $0 }
     let text = (["all \(shards.count) shards have leaders"] + missing + clockRemarks)
@@ -210,10 +212,11 @@ struct ClusterView {
     let reports = reports
     for node in asked.nodes {
       let report = reports[node.id]
+      let disk = node.isDiskFull == true ? "full" : node.diskFault
       let state =
         report == nil
         ? node.isConnected ? "no answer" : "down"
-        : node.isDiskFull == true ? "disk full" : node.clockError == nil ? "up" : "wrong clock"
+        : disk.map { "disk \($0)" } ?? (node.clockError == nil ? "up" : "wrong clock")
       table.append([
         String(node.id), state, String(shards.filter { $0.leader == node.id }.count),
         node.plainAddress ?? "-", node.clusterAddress ?? "-", node.peerAddress,

@@ -19,6 +19,9 @@ internal import CCycladesBuffer
 
   deinit { unsafe cyc_pool_close(raw) }
 
+  /// Returns the pages of the blocks that have been free since the last call to the system.
+  package func releaseIdleBlocks() { unsafe cyc_pool_release_idle(raw) }
+
   /// The pool's current statistics.
   public var statistics: Statistics {
     let report = unsafe cyc_pool_report(raw)

@@ -101,7 +101,7 @@ extension ServerTests {
           for _ in 0..<500 where try await used(node) > limit {
             try await Task.sleep(for: .milliseconds(20))
           }
-          #expect(try await (limit / 2..<limit).contains(used(node)))
+          #expect(try await (limit * 9 / 10..<limit).contains(used(node)))
         }
         let evicted = try TestCluster.nodes.map { node in
           let lines = try TestClient(port: cluster.clusterPort(of: node)).ask("INFO", "stats")
@@ -113,31 +113,24 @@ extension ServerTests {
       }
     }
 
-    @Test("commands are refused when keys go too slowly")
+    @Test("writers wait when keys go too slowly, and are refused only when none can go")
     func margin() {
-      var (limit, other) = (MemoryLimit(100 << 20, policy: .volatileTTL), MemoryLimit(nil))
+      var limit = MemoryLimit(128 << 20, policy: .volatileTTL)
       let now = Instant(nanoseconds: 1_000_000_000)
-      let policy = MemoryPolicy.volatileTTL.number
-      let none = limit.measure(99 << 20, now: now)
-      #expect(none == nil && limit.eviction == nil)
-      for (used, shortage) in [(101, MemoryLimit.Shortage.evicting), (117, .memory)] {
-        let notice = limit.measure(used << 20, now: now) ?? []
-        #expect(notice == [0x4d, shortage.rawValue, policy])
-        #expect(limit.eviction == .volatileTTL && limit.refusesCommands == (shortage == .memory))
-        other.receive(notice.rawSpan, from: 1, now: now)
-        #expect(other.eviction == .volatileTTL && other.refusesCommands == limit.refusesCommands)
+      func waits(at used: Int) -> Bool {
+        let notice = limit.measure(used << 20, canEvict: true, now: now)
+        #expect(notice == nil && !limit.refusesCommands)
+        return limit.isBeyondMargin
       }
+      #expect(
+        [127, 128, 131, 132, 300, 129].map(waits) == [false, false, false, true, true, false])
       // With a lower limit there is much to go at first.
-      limit.limit = 50 << 20
-      _ = limit.measure(117 << 20, now: now)
-      #expect(limit.own == .evicting && limit.excess == 67 << 20)
-      _ = limit.measure(60 << 20, now: now)
-      _ = limit.measure(77 << 20, now: now)
-      #expect(limit.own == .memory)
-      other.receive([0x4d, 3, 99].rawSpan, from: 1, now: now)
-      #expect(other.eviction == nil)
-      let notice = limit.measure(0, now: now)
-      #expect(notice == [0x4d, 0] && limit.eviction == nil)
+      limit.limit = 64 << 20
+      #expect([129, 80, 81, 82].map(waits) == [false, false, false, true])
+      limit.needsOldLeaders = true
+      let notices = [true, false].map { limit.measure(65 << 20, canEvict: $0, now: now) }
+      #expect(notices == [[0x4d, 3, MemoryPolicy.volatileTTL.number], [0x4d, 1]])
+      #expect(limit.refusesCommands)
     }
 
     @Test("one shard may use all the room that is left, as long as there is memory for all that do")

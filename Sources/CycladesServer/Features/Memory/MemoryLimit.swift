@@ -8,8 +8,8 @@ import CycladesTransport
 ///
 /// `FullDisks` decides what a full disk means for the cluster.
 ///
-/// With an eviction policy, shard leaders evict keys as soon as any node is over its limit.
-/// Commands are still accepted, unless memory grows by more than a margin despite that.
+/// With an eviction policy, a node over its limit is short of memory only if it has no evictable
+/// key. Writers wait while memory has grown by more than a margin despite eviction.
 ///
 /// These checks happen before a command is submitted. Commands that turn a few bytes into large
 /// values are checked when they are applied, against `growth(ofEachOf:used:)`.
@@ -18,7 +18,7 @@ struct MemoryLimit {
   enum Shortage: UInt8 {
     case memory = 1
     case disk = 2
-    /// Over the memory limit, but keys are being evicted.
+    /// Over the limit. Leaders of 0.3.0 and earlier evict keys while a node reports this.
     case evicting = 3
     /// Release 0.2.0 takes this for no shortage, like a node that has stopped.
     case diskExhausted = 4
@@ -27,7 +27,6 @@ struct MemoryLimit {
   /// Another node's latest report.
   private struct Report {
     var shortage: Shortage
-    var policy: MemoryPolicy
     var time: Instant
   }
 
@@ -45,6 +44,8 @@ struct MemoryLimit {
   private(set) var excess = -1
   /// The lowest `excess` since the limit was reached.
   private var leastExcess = 0
+  /// Whether to report `Shortage.evicting`.
+  var needsOldLeaders = false
   private var others: [NodeID: Report] = [:]
   private var broadcastAt: Instant?
   private var measuredAt: Instant?
@@ -59,8 +60,8 @@ struct MemoryLimit {
   private static let interval = Duration.seconds(1)
   private static let validity = Duration.seconds(3)
 
-  /// The minimum margin above the limit during eviction: the default size limit of a value.
-  private static let marginMin = 16 << 20
+  /// The least by which commands such as COPY may exceed the limit of a cache together.
+  private static let overshootMin = 16 << 20
 
   init(_ limit: Int?, policy: MemoryPolicy = .noEviction, ceiling: Int? = nil) {
     self.limit = limit
@@ -74,7 +75,7 @@ struct MemoryLimit {
   private var bytesMax: Int? {
     guard let limit else { return ceiling }
     let kept = min(limit, .max / 4) + max(leastExcess, 0)
-    return min(kept + (policy == .noEviction ? 0 : max(margin, kept)), ceiling ?? .max)
+    return min(kept + (policy == .noEviction ? 0 : max(Self.overshootMin, kept)), ceiling ?? .max)
   }
 
   /// How much such commands may grow each shard until the next measurement: by all that is left, if
@@ -82,10 +83,24 @@ struct MemoryLimit {
   func growth(ofEachOf shardCount: Int, used: Int) -> Int? {
     guard let bytesMax else { return nil }
     let left = bytesMax - used
-    return left > 0 ? min(left, ((ceiling ?? bytesMax) - used) / shardCount) : left / shardCount
+    return left > 0
+      ? min(left, limit ?? .max, ((ceiling ?? bytesMax) - used) / shardCount) : left / shardCount
   }
 
-  private var margin: Int { max(Self.marginMin, (limit ?? 0) / 16) }
+  /// How far writes may outrun eviction.
+  private var margin: Int { limit.map { max($0 / 32, min($0 / 8, 1 << 20), 1) } ?? 0 }
+
+  /// Whether the node is over its limit, and can evict keys.
+  private(set) var mustEvict = false
+
+  /// Whether writes have outrun eviction. After the limit was lowered, they need not wait for all
+  /// of the difference.
+  var isBeyondMargin: Bool { mustEvict && excess >= leastExcess + margin }
+
+  /// What the writes in flight on this node may add; `nil` unless it evicts at a limit.
+  var writeAllowance: Int? {
+    limit == nil || policy == .noEviction ? nil : margin + min(max(-excess, 0), .max / 2)
+  }
 
   /// Whether commands that may need more memory are refused.
   var refusesCommands: Bool { shortage != nil }
@@ -101,12 +116,6 @@ struct MemoryLimit {
 
   /// Whether any node has a shortage, even one that refuses no commands.
   var hasAnyShortage: Bool { own != nil || !others.isEmpty }
-
-  /// The policy by which the shards that this node leads must evict now, if any.
-  var eviction: MemoryPolicy? {
-    if excess >= 0, policy != .noEviction { return policy }
-    return others.values.first { $0.policy != .noEviction }?.policy
-  }
 
   /// The local inputs to `FullDisks`.
   struct DiskReport {
@@ -137,33 +146,31 @@ struct MemoryLimit {
   private static let measureInterval = Duration.milliseconds(20)
 
   /// Records the memory in use, and returns the notice to broadcast, if any: the `NoticeKind`, the
-  /// shortage or 0, and the policy if keys must be evicted.
-  mutating func measure(_ used: Int, now: Instant) -> [UInt8]? {
+  /// shortage or 0, and the policy if old leaders must evict.
+  mutating func measure(_ used: Int, canEvict: Bool = false, now: Instant) -> [UInt8]? {
     if !others.isEmpty { others = others.filter { now - $0.value.time < Self.validity } }
     measuredAt = now
     let before = own
     let wasFull = excess >= 0
     excess = limit.map { used - $0 } ?? -1
     leastExcess = wasFull ? max(min(excess, leastExcess), 0) : excess
-    let isTooMuch = excess >= (policy == .noEviction ? 0 : leastExcess + margin)
-    own = isTooMuch ? .memory : isDiskFull ? .disk : excess >= 0 ? .evicting : nil
+    mustEvict = excess >= 0 && canEvict
+    let asksOldLeaders = mustEvict && needsOldLeaders
+    own = excess >= 0 && !canEvict ? .memory : isDiskFull ? .disk : asksOldLeaders ? .evicting : nil
     if diskPressure == .exhausted { own = .diskExhausted }
     guard own != before || own != nil && now - (broadcastAt ?? now) >= Self.interval else {
       return nil
     }
     broadcastAt = now
     let notice = [NoticeKind.memory.rawValue, own?.rawValue ?? 0]
-    return excess >= 0 && policy != .noEviction ? notice + [policy.number] : notice
+    return asksOldLeaders ? notice + [policy.number] : notice
   }
 
   /// Records the shortage that another node has broadcast.
   mutating func receive(_ notice: RawSpan, from node: NodeID, now: Instant) {
     guard (2...3).contains(notice.byteCount) else { return }
-    let policy = notice.byteCount == 3 ? MemoryPolicy(number: notice.byte(at: 2)) : nil
     let shortage = Shortage(rawValue: notice.byte(at: 1))
-    others[node] = shortage.map {
-      Report(shortage: $0, policy: policy ?? .noEviction, time: now)
-    }
+    others[node] = shortage.map { Report(shortage: $0, time: now) }
     disks.note(
       node, shortage == .diskExhausted ? .exhausted : shortage == .disk ? .full : .normal, now: now)
   }

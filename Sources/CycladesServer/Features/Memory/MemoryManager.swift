@@ -5,7 +5,7 @@ import CycladesTransport
 import Logging
 
 /// Enforces `maxmemory` and the disk reserve: measures the shards, evicts keys, and has commands
-/// refused.
+/// wait or be refused.
 final class MemoryManager: Feature {
   private let cluster: ClusterView
   private let statistics: Statistics
@@ -18,17 +18,27 @@ final class MemoryManager: Feature {
   private var boundedAt = Instant(nanoseconds: 0)
   /// The shards whose departing keys are being counted.
   private var splitting: [Int] = []
-  /// Shards with an eviction in flight.
-  private var evicting: Set<UInt32> = []
+  private let throttle: WriteThrottle
+  /// Only the first reactor has one.
+  private let evictor: Evictor?
+  private var lag = EvictionLag()
+  private var trimmer = HeapTrimmer()
+  /// Of this reactor's shards, at the last measurement.
+  private var ownBytes = 0
+  private var sawEvictions = false
 
   /// How often growth bounds are renewed when there is no limit.
   private static let boundInterval = Duration.seconds(1)
-  /// How much a shard evicts at a time for another node that is over its limit.
-  private static let bytesForOthers = 64 << 10
+  /// Smaller requests are accepted whatever the limit.
+  private static let requestBytesMin = 16 << 10
+  /// A node whose eviction is stuck for so long no longer holds up the writers of the others.
+  private static let stuckDelay = Duration.seconds(2)
 
-  init(_ cluster: ClusterView, statistics: Statistics, admission: Admission, host: SharedHost?) {
-    self.cluster = cluster
-    self.statistics = statistics
+  init(_ clients: Clients, admission: Admission, host: SharedHost?) {
+    cluster = clients.cluster
+    statistics = clients.statistics
+    throttle = clients.throttle
+    evictor = cluster.share.index == 0 ? Evictor(cluster) : nil
     self.admission = admission
     sharedHost = host
     let configuration = cluster.configuration
@@ -51,22 +61,47 @@ final class MemoryManager: Feature {
   func configure(limit: Int?, policy: MemoryPolicy) {
     state.value.limit = limit
     state.value.policy = policy
+    boundedAt = Instant(nanoseconds: 0)
     measure()
   }
 
   /// Takes a size that was measured elsewhere into account for `peakBytes`.
   func notePeak(_ used: Int) { peakBytes = max(peakBytes, used) }
 
+  /// Adds the shards' latest evictions to the statistics.
+  func collectEvictions() {
+    for shard in cluster.localShards { collectEvictions(of: shard) }
+  }
+
+  private func collectEvictions(of shard: StoreShard) {
+    let counts = shard.takeEvictionCounts()
+    guard counts.all > 0 else { return }
+    sawEvictions = true
+    statistics.counters.evictedKeys += UInt64(counts.led)
+    throttle.noteProgress(at: cluster.reactor.now)
+  }
+
   // MARK: - Feature
 
-  var noticeKinds: [NoticeKind] { [.memory] }
+  var noticeKinds: [NoticeKind] { [.memory, .evictionLag] }
 
   func receive(_ notice: RawSpan, from peer: NodeID) {
+    guard NoticeKind(of: notice) == .memory else {
+      // Only a node whose eviction makes progress sends it.
+      throttle.noteProgress(at: cluster.reactor.now)
+      return lag.receive(notice, from: peer, now: cluster.reactor.now)
+    }
     state.value.receive(notice, from: peer, now: cluster.reactor.now)
     publishShortage()
   }
 
-  func iterationEnding() { measure() }
+  func iterationEnding() {
+    measure()
+    let now = cluster.reactor.now
+    let allowance = state.value.writeAllowance.map { max($0 / cluster.share.count, 1) }
+    throttle.update(
+      allowance: isLagging || lag.isReported(of: now) ? 0 : allowance ?? .max, now: now)
+  }
 
   // MARK: - Measuring
 
@@ -81,19 +116,37 @@ final class MemoryManager: Feature {
       isLimited && state.value.isDue(cluster.configuration.shardGroups, now: now)
         || now - boundedAt >= Self.boundInterval
     else { return }
-    let ownBytes = cluster.localShards.reduce(0) { $0 + $1.ownBytes }
-    let used = sharedHost?.totalBytes(own: ownBytes) ?? ownBytes
+    let (used, evictableCount) = measureShards(now)
     notePeak(used)
-    let notice = state.value.measure(used, now: now)
+    let notice = state.value.measure(used, canEvict: evictableCount > 0, now: now)
+    admission.requestBytesMax =
+      limit.map { max($0 - 2 * WriteThrottle.keyOverhead, Self.requestBytesMin) } ?? .max
     publishShortage()
     if let notice { cluster.host.remind(notice.rawSpan) }
-    if let policy = state.value.eviction { evict(policy, used: used) }
+    evict(used: used, now)
+    trimmer.trimIfDue(usedBytes: used, on: cluster.reactor)
     let growth = state.value.growth(ofEachOf: cluster.table.shards.count, used: used)
     for shard in cluster.localShards { shard.bound(growth: growth) }
     splitting = cluster.host.held.filter {
       cluster.host.shard(UInt32($0))?.endWithLeftoverKeys != nil
     }
     boundedAt = now
+  }
+
+  /// Returns the totals of all reactors.
+  private func measureShards(_ now: Instant) -> (usedBytes: Int, evictableCount: Int) {
+    let before = exchange(&ownBytes, with: 0)
+    var evictableCount = 0
+    for shard in cluster.localShards {
+      shard.track(policy, now: now.nanoseconds / 1_000_000)
+      ownBytes += shard.ownBytes
+      evictableCount += shard.evictableCount(policy)
+      collectEvictions(of: shard)
+    }
+    guard let sharedHost else { return (ownBytes, evictableCount) }
+    // The first reactor may be idle, and would notice only at its next tick.
+    if evictor == nil, state.value.mustEvict, ownBytes != before { sharedHost.tell(0) { _ in } }
+    return sharedHost.totals(usedBytes: ownBytes, evictableCount: evictableCount)
   }
 
   private func publishShortage() {
@@ -145,25 +198,26 @@ final class MemoryManager: Feature {
       faultTolerance: (replicas - 1) / 2)
   }
 
-  /// Evicts keys from the shards that this reactor leads, from each in proportion to its size.
-  private func evict(_ policy: MemoryPolicy, used: Int) {
-    // A thousandth of the limit more than needed, so that not every write is followed by an
-    // eviction.
-    let excess = Double(state.value.excess + (limit ?? 0) / 1024 + 1)
-    for group in cluster.host.held.map(UInt32.init)
-    where cluster.host.leader(of: group) == cluster.id && !evicting.contains(group) {
-      guard let shard = cluster.host.shard(group) else { continue }
-      let share = excess * Double(shard.ownBytes) / Double(max(used, 1))
-      let byteCount = state.value.excess >= 0 ? Int(share.rounded(.up)) : Self.bytesForOthers
-      guard let eviction = shard.eviction(of: byteCount, policy) else { continue }
-      evicting.insert(group)
-      cluster.write(eviction, to: group) { [self] outcome, reply in
-        evicting.remove(group)
-        // Another iteration measures whether that was enough.
-        cluster.reactor.schedule(after: .zero) {}
-        guard outcome == .done, let count = RESPReader.integer(reply.rawSpan) else { return }
-        statistics.counters.evictedKeys += UInt64(clamping: count)
-      }
+  // MARK: - Evicting
+
+  private var isLagging: Bool { state.value.isBeyondMargin && evictor?.isSatisfied == false }
+
+  private func evict(used: Int, _ now: Instant) {
+    guard let evictor else { return }
+    var target = state.value.mustEvict ? limit : nil
+    if cluster.configuration.plantedHostBug == .evictsForSilentNode,
+      lag.isReported(within: .seconds(3), of: now), !lag.isReported(of: now)
+    {
+      target = used - used / 16
     }
+    evictor.update(
+      target.map {
+        Evictor.Demand(
+          policy: policy, usedBytes: used, limit: $0, isUrgent: state.value.isBeyondMargin)
+      },
+      sawEvictions: exchange(&sawEvictions, with: false))
+    state.value.needsOldLeaders = evictor.hasOldLeader
+    let lags = isLagging && now - evictor.progressAt < Self.stuckDelay
+    if let notice = lag.note(lags: lags, now: now) { cluster.host.remind(notice.rawSpan) }
   }
 }

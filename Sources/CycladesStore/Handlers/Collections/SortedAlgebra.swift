@@ -9,8 +9,8 @@ private enum Aggregate {
     case .sum:
       let sum = a + b
       return sum.isNaN ? 0 : sum  // of two infinities
-    case .min: return Swift.min(a, b)
-    case .max: return Swift.max(a, b)
+    case .min: return b < a ? b : a
+    case .max: return b >= a ? b : a
     }
   }
 }
@@ -150,11 +150,13 @@ extension Shard {
         }
       }
     case .intersection, .union:
+      let keepsNaN = clusterVersion.has(.undefinedWeightedScores)
       forEachScored(call[keys[0].argument]) { member, score in
         var total = weighted(score, keys[0].weight)
         for key in keys.dropFirst() {
           guard let score = self.score(of: member, in: call[key.argument]) else { return true }
-          total = aggregate(total, weighted(score, key.weight))
+          // An undefined product makes a sum 0, and is no minimum or maximum.
+          total = aggregate(total, keepsNaN ? score * key.weight : weighted(score, key.weight))
         }
         result.append(member, total)
         return true

@@ -31,13 +31,16 @@ extension StoreShard {
     case PackedCommand.moveCode, PackedCommand.upgradeCode, PackedCommand.subscribersCode,
       PackedCommand.storeScriptCode:
       return true
+    case PackedCommand.offerCode where !mayWrite: return true
     // A download outlasts a merge. Its reader checks the slots in the first part.
     case PackedCommand.downloadCode where !mayWrite: return true
     default: break
     }
     var location = KeyLocation(footprint: shard.scope.footprint)
     locate(at: header, Arguments(bytes, arguments), mayWrite: mayWrite, &location)
-    if clusterVersion.has(.transactions), header.code != PackedCommand.evictCode {
+    if clusterVersion.has(.transactions), header.code != PackedCommand.evictCode,
+      header.code != PackedCommand.evictUnchangedCode
+    {
       // A session for slots of two shards cannot be opened anywhere.
       let isTorn = header.code == PackedCommand.sessionCode && location.isHere
       let isMulti =
@@ -103,6 +106,10 @@ extension StoreShard {
       for index in 0..<given.count { locate(given[index], mayWrite: false, &location) }
     case PackedCommand.evictCode:
       for index in 0..<given.count { locate(given[index], mayWrite: mayWrite, &location) }
+    case PackedCommand.evictUnchangedCode:
+      for index in (0..<given.count).dropFirst() {
+        locate(given[index], mayWrite: mayWrite, &location)
+      }
     case PackedCommand.slotCode: locate(slot: 0, of: given, &location)
     case PackedCommand.sessionCode:
       // A shard's slots are contiguous, so both ends suffice. Every shard that later gets some of

@@ -1,17 +1,16 @@
 /// The eviction policy for a full store: Redis' `maxmemory-policy`.
-///
-/// LRU and LFU behave alike here: both evict first the keys that were used in the fewest recent
-/// periods (`CSources/Table/usage.c`).
 public enum MemoryPolicy: String, CaseIterable, Sendable {
   /// Evicts nothing, and rejects commands that may need more memory.
   case noEviction = "noeviction"
-  /// Evicts the least used keys.
+  /// Evicts the least recently used keys.
   case allKeysLRU = "allkeys-lru"
+  /// Evicts the least frequently used keys.
   case allKeysLFU = "allkeys-lfu"
   /// Evicts random keys.
   case allKeysRandom = "allkeys-random"
-  /// Evicts the least used of the keys with a TTL.
+  /// Evicts the least recently used of the keys with a TTL.
   case volatileLRU = "volatile-lru"
+  /// Evicts the least frequently used of the keys with a TTL.
   case volatileLFU = "volatile-lfu"
   /// Evicts random keys with a TTL.
   case volatileRandom = "volatile-random"

@@ -1,0 +1,118 @@
+"""Three nodes as a cache, and their resident memory."""
+
+import re
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import redis
+from harness import wait_for
+from nodes import NodeTest
+
+MIB = 1 << 20
+SESSIONS = [f"session:{number}" for number in range(200)]
+
+
+def memory(node, field="RssAnon"):
+    return int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) << 10
+
+
+def store(client, keys, size, **options):
+    pipeline = client.pipeline(transaction=False)
+    for key in keys:
+        pipeline.set(key, bytes(size), **options)
+    pipeline.execute()
+
+
+def used(node):
+    with redis.Redis("127.0.0.1", node.cluster) as client:
+        return client.info("memory")["used_memory"]
+
+
+class CacheTest(NodeTest):
+    shape = ("--shards=1",)
+
+    def cache(self, policy, mebibytes=8):
+        self.limit = mebibytes * MIB
+        return self.nodes(3, *self.shape, f"--max-memory={self.limit}", f"--max-memory-policy={policy}")
+
+    def assert_full(self, nodes):
+        for node in nodes:
+            wait_for(lambda node=node: used(node) < self.limit)
+            self.assertGreater(used(node), 0.9 * self.limit)
+
+    def test_writers_wait(self):
+        nodes = self.cache("allkeys-lru")
+        store(nodes[0].client(), range(50_000), 100)
+        with ThreadPoolExecutor(30) as pool:
+            keys = [[f"{writer}:{number}" for number in range(30)] for writer in range(30)]
+            list(pool.map(store, [node.client() for node in nodes * 10], keys, [100_000] * 30))
+        self.assert_full(nodes)
+        self.assertLess(nodes[0].client().info("memory")["used_memory_peak"], 2 * self.limit)
+
+    def test_short_commands_that_add_much(self):
+        nodes = self.cache("volatile-lru")
+        pipeline = nodes[0].client().pipeline(transaction=False)
+        for number in range(300):
+            pipeline.setrange(number, 200_000, "x").expire(number, 1000)
+        pipeline.execute()
+        self.assert_full(nodes)
+
+    def test_lower_limit(self):
+        nodes = self.cache("allkeys-lfu")
+        store(nodes[0].client(), range(8000), 1000)
+        self.limit //= 4
+        nodes[1].client().config_set("maxmemory", self.limit)
+        self.assert_full(nodes)
+
+    def test_refusals_evict_nothing(self):
+        client = self.cache("volatile-lru")[0].client()
+        store(client, SESSIONS, 100, ex=1000)
+        self.assertRaises(redis.OutOfMemoryError, client.set, "huge", bytes(self.limit), ex=1000)
+        self.assertRaises(redis.OutOfMemoryError, client.setrange, "huge", self.limit + 1, "x")
+        self.assertEqual(client.dbsize(), len(SESSIONS))
+        with self.assertRaises(redis.OutOfMemoryError):
+            for number in range(200):
+                client.set(number, bytes(100_000))
+        self.assertEqual(client.exists(*range(number)), number)
+        self.assertEqual(client.exists(*SESSIONS), 0)
+
+    def test_sessions_outlive_the_pages_of_one_shard_and_a_leader(self):
+        nodes = self.cache("volatile-lru")
+        client = nodes[1].client()
+        store(client, range(20_000), 1)
+        store(client, SESSIONS, 200, ex=1000)
+        for step in range(60):
+            if step == 40:
+                nodes[0].process.terminate()
+                nodes[0].process.wait()
+            store(client, [f"{{pages}}:{step}:{number}" for number in range(40)], 10_000, ex=1000)
+            self.assertEqual(client.mget(SESSIONS).count(None), 0, f"in step {step}")
+            time.sleep(0.02)
+
+    def test_memory_follows_the_data(self):
+        nodes = self.nodes(3, *self.shape)
+        client, size = nodes[0].client(), 120 * MIB
+        empty = memory(nodes[2])
+
+        def write():
+            for first in range(0, 4000, 20):
+                store(client, [f"{{{first}}}{number}" for number in range(20)], size // 4000)
+
+        write()
+        wait_for(lambda: used(nodes[2]) > size)
+        before = memory(nodes[2], "VmHWM")
+        nodes[2].process.send_signal(signal.SIGSTOP)
+        for _ in range(4):
+            write()
+        client.set("last", bytes(MIB))
+        nodes[2].process.send_signal(signal.SIGCONT)
+        wait_for(lambda: used(nodes[2]) == used(nodes[0]) > size + MIB)
+        self.assertLess(memory(nodes[2], "VmHWM") - before, size / 2)
+        client.flushall()
+        wait_for(lambda: all(memory(node) - empty < size / 4 for node in nodes))
+
+
+class ShardedCacheTest(CacheTest):
+    shape = ("--shards=16", "--reactors=2")
