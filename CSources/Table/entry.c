@@ -4,7 +4,7 @@
  * Key and value share one allocation: a lookup that hits touches the bucket's cache line and the
  * entry's, and a small entry has 24 bytes of overhead. Sizes are rounded up to what malloc hands
  * out anyway, so a value that changes its length a little stays where it is. A value that grows by
- * being written to at its end doubles its room, up to one mebibyte more than it needs.
+ * being written to at its end gets an eighth more room than it needs, up to one mebibyte.
  *
  * The digest of a table is the sum of its entries' digests, so it does not depend on history, and
  * changing an entry means to subtract its old share and add the new one. A value enters its entry's
@@ -25,7 +25,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { CHUNK = 4096, PREALLOCATE_MAX = 1 << 20 };
+enum { CHUNK = 4096, PREALLOCATE_MIN = 64, PREALLOCATE_MAX = 1 << 20 };
 
 /* An entry with room for more is wide. Hashing less takes about as long as loading a sum. */
 enum { NARROW_MAX = 3 * sizeof(cyc_tree) };
@@ -167,8 +167,11 @@ void cyc_entry_init_trees(cyc_entry *entry, const uint8_t *orders, unsigned coun
 
 void cyc_entry_sum_trees(cyc_entry *entry) { cyc_tree_digest(cyc_entry_trees(entry)); }
 
-uint32_t cyc_entry_grown(uint32_t needed) {
-  const uint32_t extra = needed < PREALLOCATE_MAX ? needed : PREALLOCATE_MAX;
+uint32_t cyc_entry_grown(uint32_t needed, uint32_t added) {
+  const uint32_t share = needed / 8 + PREALLOCATE_MIN;
+  const uint32_t extra = share < PREALLOCATE_MAX ? share : PREALLOCATE_MAX;
+  /* Another piece of that size would not fit anyway. Snapshots restore values in such pieces. */
+  if (added > extra) return needed;
   return needed <= UINT32_MAX - extra ? needed + extra : UINT32_MAX;
 }
 

@@ -115,8 +115,8 @@ cyc_entry *cyc_entry_create(
  * of trees. */
 cyc_entry *cyc_entry_clone(const cyc_entry *entry);
 
-/* The room to make for a value that grows to `needed` bytes and will probably grow again. */
-uint32_t cyc_entry_grown(uint32_t needed);
+/* The room to make for a value that grows by `added` bytes to `needed`, and may grow again. */
+uint32_t cyc_entry_grown(uint32_t needed, uint32_t added);
 
 /* Moves the entry so that its value has room for `capacity` bytes. */
 cyc_entry *cyc_entry_reserve(cyc_entry *entry, uint32_t capacity);

@@ -281,8 +281,8 @@ static cyc_entry *renew(
   entry->kind = 0;
   entry->is_compact = 0;
   const uint32_t capacity = cyc_entry_capacity(entry);
-  /* Memory is kept unless the new value would leave more than half of it unused. */
-  if (needed > capacity || capacity / 2 > needed + 64) {
+  /* Memory is kept unless the new value would leave more than an eighth of it unused. */
+  if (needed > capacity || capacity - needed > capacity / 8 + 128) {
     entry->value_length = 0;
     entry = cyc_table_reserve(table, at, needed);
   }
@@ -323,7 +323,9 @@ uint32_t cyc_table_write(
     entry = cyc_entry_at(at);
     cyc_table_discount(table, entry);
     preserve(table, entry, offset, count);
-    if (end > cyc_entry_capacity(entry)) entry = cyc_table_reserve(table, at, cyc_entry_grown(end));
+    if (end > cyc_entry_capacity(entry)) {
+      entry = cyc_table_reserve(table, at, cyc_entry_grown(end, count));
+    }
   }
   cyc_entry_write(entry, offset, bytes, count);
   cyc_table_recount(table, entry);

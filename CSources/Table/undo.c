@@ -257,7 +257,8 @@ static void restore_patch(cyc_table *table, const record *saved) {
   cyc_table_discount(table, entry);
   if (old->count != 0) cyc_entry_write(entry, old->offset, old->bytes, old->count);
   cyc_entry_truncate(entry, old->value_length);
-  if (cyc_entry_capacity(entry) > cyc_entry_grown(old->value_length) + (uint64_t)SMALL_VALUE) {
+  const uint64_t room_max = (uint64_t)cyc_entry_grown(old->value_length, 0) + SMALL_VALUE;
+  if (cyc_entry_capacity(entry) > room_max) {
     entry = cyc_table_reserve(table, at, old->value_length);
   }
   cyc_heap_set(&table->space.heap, entry, saved->deadline);

@@ -97,8 +97,8 @@ class CacheTest(NodeTest):
         empty = memory(nodes[2])
 
         def write():
-            for first in range(0, 4000, 20):
-                store(client, [f"{{{first}}}{number}" for number in range(20)], size // 4000)
+            for first in range(0, 1200, 10):
+                store(client, [f"{{{first}}}{number}" for number in range(10)], size // 1200)
 
         write()
         wait_for(lambda: used(nodes[2]) > size)
@@ -109,7 +109,7 @@ class CacheTest(NodeTest):
         client.set("last", bytes(MIB))
         nodes[2].process.send_signal(signal.SIGCONT)
         wait_for(lambda: used(nodes[2]) == used(nodes[0]) > size + MIB)
-        self.assertLess(memory(nodes[2], "VmHWM") - before, size / 2)
+        self.assertLess(memory(nodes[2], "VmHWM") - before, size / 3)
         client.flushall()
         wait_for(lambda: all(memory(node) - empty < size / 4 for node in nodes))
 

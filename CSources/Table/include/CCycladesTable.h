@@ -322,7 +322,7 @@ typedef struct cyc_table_piece {
   bool is_deadlines; /* the items are of the second tree */
 } cyc_table_piece;
 
-/* Returns the sums of the table at this moment. O(1), but O(n) after 127 unfinished ones in a row. */
+/* Returns the sums of the table at this moment. O(1), but O(n) after 127 aborted ones in a row. */
 cyc_table_state cyc_table_snapshot_begin(cyc_table *table);
 /* Makes a snapshot that has just begun read listed trees as sorted ones. */
 void cyc_table_snapshot_sort(cyc_table *table);
