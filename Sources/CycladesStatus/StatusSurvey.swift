@@ -13,6 +13,10 @@ extension StatusReport {
     return report
   }
 
+  fileprivate var isDiskStalled: Bool {
+    nodes.contains { $0.id == node && $0.diskFault == "stalled" }
+  }
+
   /// The reports of the reporting node's connected peers that reply.
   package func others() async -> [StatusReport] {
     await withTaskGroup(of: StatusReport?.self) { group in
@@ -69,8 +73,15 @@ extension StatusReport {
 extension [StatusReport] {
   /// The replicas' views of a shard, with the most authoritative (the latest leader's) last.
   package func views(of shard: UInt32) -> [StatusReport.Shard] {
-    flatMap { $0.shards + ($0.spares ?? []) }.filter { $0.id == shard && $0.role != "none" }
-      .sorted { $0.rank < $1.rank }
+    let views = flatMap { report in
+      (report.shards + (report.spares ?? [])).filter { $0.id == shard && $0.role != "none" }.map {
+        // A node with a stalled disk may have a ballot that never took effect.
+        (view: $0, isDoubtful: $0.leader == nil && report.isDiskStalled)
+      }
+    }
+    return views.sorted {
+      $0.isDoubtful == $1.isDoubtful ? $0.view.rank < $1.view.rank : $0.isDoubtful
+    }.map(\.view)
   }
 }
 

@@ -288,6 +288,21 @@ import Testing
     #expect(node.core.role == .follower)
   }
 
+  @Test("a replica turns down no candidate for entries that its stalled disk cannot supply")
+  func stalledDiskBlocksNoElection() throws {
+    var node = try Driver()
+    node.lead()
+    let slot = try #require(node.propose(1).slot)
+    for peer: NodeID in [2, 3] {
+      _ = node.receive(.accepted(ballot(1, 1), through: slot), from: peer)
+    }
+    for _ in 0..<43 { _ = node.wait(Driver.heartbeat) }
+    #expect(node.core.commit == slot && node.core.role == .follower)
+    #expect(node.receive(.prepare(ballot(2, 2), from: slot), from: 2).isEmpty)
+    _ = node.sync()
+    #expect(node.receive(.prepare(ballot(2, 2), from: slot), from: 2).count == 1)
+  }
+
   @Test("a deposed leader cannot commit")
   func deposedLeader() throws {
     var node = try Driver()

@@ -316,6 +316,7 @@ final class Rebalancer {
   /// The elections of a foreign node are ignored, so a transfer to it would only depose the leader.
   private func isFitToLead(_ node: NodeID) -> Bool {
     !fullDisks.contains(node) && host.replicaHost?.isForeign(node) != true
+      && host.replicaHost?.diskFaults[node] != .stalled
   }
 
   private func plannedVoters(_ id: UInt32, _ map: ClusterMap) -> [NodeID] {
