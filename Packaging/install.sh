@@ -28,7 +28,8 @@ chmod 644 "$debug"
 # The stripped symbols only label Swift's metadata.
 objcopy --strip-debug --remove-section=.swift_ast --wildcard --strip-symbol='symbolic *' \
   --strip-symbol='associated conformance *' --strip-symbol='l__swift5_reflection_*' --strip-symbol='got.*' \
-  --strip-symbol='[$]s*M[DKVcn]' --strip-symbol='[$]s*WL' "$binary" "$root/bin/.cyclades.new"
+  --strip-symbol='[$]s*M[ADFKVcfn]' --strip-symbol='[$]s*W[CLPV]' --strip-symbol='[$]s*T[qu]' \
+  --strip-symbol='[$]s*Wvd' "$binary" "$root/bin/.cyclades.new"
 chmod 755 "$root/bin/.cyclades.new"
 # Renamed, because a running node's file cannot be overwritten.
 mv "$root/bin/.cyclades.new" "$root/bin/cyclades"
