@@ -36,11 +36,15 @@ func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
 
 /// Stores the first accounts, by a transfer from each.
 private func open(_ count: Int, in cluster: ActorCluster) async throws {
+  // All at once, the last calls would wait longer than `callTimeout` in a debug build.
+  let callerCount = 256
   try await withThrowingDiscardingTaskGroup { group in
-    for key in 0..<count {
+    for first in 0..<callerCount {
       group.addTask {
-        _ = try await cluster.actor(Account.self, "\(key)")
-          .transfer("\"first\"\n\(key)", amount: 1, to: "\((key + 1) % count)")
+        for key in stride(from: first, to: count, by: callerCount) {
+          _ = try await cluster.actor(Account.self, "\(key)")
+            .transfer("\"first\"\n\(key)", amount: 1, to: "\((key + 1) % count)")
+        }
       }
     }
   }
