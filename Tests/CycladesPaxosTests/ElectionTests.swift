@@ -293,7 +293,7 @@ import Testing
     var node = try Driver()
     node.lead()
     let slot = try #require(node.propose(1).slot)
-    for peer: NodeID in [2, 3] {
+    for peer: UInt32 in [2, 3] {
       _ = node.receive(.accepted(ballot(1, 1), through: slot), from: peer)
     }
     for _ in 0..<43 { _ = node.wait(Driver.heartbeat) }
