@@ -1,5 +1,6 @@
 import ArgumentParser
 import CycladesReplication
+import CycladesTools
 import CycladesTransport
 import FoundationEssentials
 import Logging

@@ -59,6 +59,14 @@ class CacheTest(NodeTest):
         pipeline.execute()
         self.assert_full(nodes)
 
+    def test_a_large_value_displaces_only_its_size(self):
+        nodes = self.cache("allkeys-lru", mebibytes=32)
+        client = nodes[0].client()
+        store(client, range(4000), 10_000)
+        client.set("large", bytes(24 * MIB))
+        self.assert_full(nodes)
+        self.assertEqual(client.strlen("large"), 24 * MIB)
+
     def test_lower_limit(self):
         nodes = self.cache("allkeys-lfu")
         store(nodes[0].client(), range(8000), 1000)

@@ -49,7 +49,7 @@ package final class HostedStore {
   package var shardSizes: [(shard: UInt32, applied: Slot, byteCount: Int)] {
     guard let host = node.replicaHost else { return [] }
     return host.held.map(UInt32.init).compactMap { group in
-      host.shard(group).map { (group, host.appliedSlot(of: group), $0.ownBytes) }
+      host.shard(group).map { (group, host.appliedSlot(of: group), $0.storedBytes) }
     }
   }
 

@@ -21,6 +21,12 @@ extension StoreShard {
     exchange(&evictionCounts, with: (0, 0))
   }
 
+  /// The part of `ownBytes` that transactions hold for a moment. No key is evicted for it.
+  package var stagedBytes: Int { shard.ownership.isOwner ? participant.workspaces.usedBytes : 0 }
+
+  /// The rest of `ownBytes`.
+  package var storedBytes: Int { ownBytes - stagedBytes }
+
   /// What a key adds to ``usedBytes``; 0 if it is missing.
   package func usedBytes(of key: RawSpan) -> Int { Int(clamping: shard.table.usedBytes(of: key)) }
 
@@ -29,7 +35,8 @@ extension StoreShard {
   /// - Complexity: O(1) per key.
   func offer(_ byteCount: Int, _ policy: MemoryPolicy) -> EvictionOffer {
     var offer = EvictionOffer(
-      clusterVersion: clusterVersion, usedBytes: usedBytes, ownBytes: ownBytes,
+      clusterVersion: clusterVersion, tableBytes: Int(shard.table.sums.usedBytes),
+      storedBytes: storedBytes,
       evictableCount: evictableCount(policy))
     guard offer.evictableCount > 0 else { return offer }
     var left = byteCount
@@ -69,7 +76,9 @@ extension StoreShard {
     var count = 0
     for index in (isConditional ? 1 : 0)..<parts.count where !isLocked(parts[index]) {
       if isConditional {
-        guard let floor = parts[0].littleEndianInteger(as: UInt64.self), usedBytes > floor else {
+        guard let floor = parts[0].littleEndianInteger(as: UInt64.self),
+          shard.table.sums.usedBytes > floor
+        else {
           break
         }
         let version = parts[0].littleEndianInteger(at: 8 * index, as: UInt64.self)

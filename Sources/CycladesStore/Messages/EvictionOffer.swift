@@ -4,14 +4,14 @@ extension PackedCommand {
   /// A query with a policy's number and a byte count, whose reply is an ``EvictionOffer``.
   static let offerCode: UInt16 = 315
   /// `u64 floor, u64 version...` and then the keys. Evicts those that still have their version,
-  /// while the shard uses more bytes than the floor.
+  /// while the shard's table has more bytes than the floor.
   static let evictUnchangedCode: UInt16 = 316
 }
 
 /// The keys that the leader of a shard would evict first.
 ///
 /// ```
-/// | 'E' | u32 cluster version | u64 used | u64 own | u64 evictable |
+/// | 'E' | u32 cluster version | u64 table bytes | u64 stored bytes | u64 evictable |
 /// | u64 bytes | u64 version | f64 coldness | u32 size | key | ...
 /// ```
 package struct EvictionOffer {
@@ -24,9 +24,9 @@ package struct EvictionOffer {
   }
 
   let clusterVersion: ClusterVersion
-  let usedBytes: Int
-  /// See `StoreShard.ownBytes`.
-  package let ownBytes: Int
+  let tableBytes: Int
+  /// See `StoreShard.storedBytes`.
+  package let storedBytes: Int
   package let evictableCount: Int
   /// The coldest first.
   package internal(set) var victims: [Victim] = []
@@ -47,7 +47,7 @@ package struct EvictionOffer {
       return PackedCommand.pack(code: PackedCommand.evictCode, keys, .v2)
     }
     var conditions = Reply()
-    conditions.append(littleEndian: UInt64(clamping: usedBytes - byteCount(ofFirst: count)))
+    conditions.append(littleEndian: UInt64(clamping: tableBytes - byteCount(ofFirst: count)))
     for victim in chosen { conditions.append(littleEndian: victim.version) }
     return PackedCommand.pack(
       code: PackedCommand.evictUnchangedCode, [conditions.bytes] + keys, .v2)
@@ -60,7 +60,7 @@ package struct EvictionOffer {
   func encode(into reply: inout Reply) {
     reply.append(Self.marker)
     reply.append(littleEndian: clusterVersion.rawValue)
-    for number in [usedBytes, ownBytes, evictableCount] { reply.append(littleEndian: number) }
+    for number in [tableBytes, storedBytes, evictableCount] { reply.append(littleEndian: number) }
     for victim in victims {
       reply.append(littleEndian: victim.byteCount)
       reply.append(littleEndian: victim.version)
@@ -76,11 +76,11 @@ extension EvictionOffer {
   package init?(decoding bytes: [UInt8]) {
     var reader = ByteReader(bytes.rawSpan)
     guard reader.read(UInt8.self) == Self.marker, let version = reader.read(UInt32.self),
-      let used = reader.read(Int.self), let own = reader.read(Int.self),
+      let table = reader.read(Int.self), let stored = reader.read(Int.self),
       let evictable = reader.read(Int.self)
     else { return nil }
     self.init(
-      clusterVersion: ClusterVersion(rawValue: version), usedBytes: used, ownBytes: own,
+      clusterVersion: ClusterVersion(rawValue: version), tableBytes: table, storedBytes: stored,
       evictableCount: evictable)
     while !reader.isAtEnd {
       guard let byteCount = reader.read(Int.self), let version = reader.read(UInt64.self),

@@ -98,7 +98,7 @@ final class Evictor {
       let share = max(shares[group] ?? 0, 1 / Double(groups.count))
       let byteCount = Int(2 * share * Double(demand.portion(of: demand.excess) + demand.slack))
       // A replica on another reactor is taken to be of the mean size.
-      busy[group] = cluster.host.shard(group)?.ownBytes ?? demand.usedBytes / groups.count
+      busy[group] = cluster.host.shard(group)?.storedBytes ?? demand.usedBytes / groups.count
       round.pendingCount += 1
       cluster.read(EvictionOffer.query(byteCount, demand.policy), from: group) { [self] in
         answered(group, in: round)
@@ -112,8 +112,8 @@ final class Evictor {
   /// Submits the evictions of a round; false if there are none.
   private func write(_ round: Round, _ demand: Demand) -> Bool {
     let usedBytes = round.groups.reduce(0) { sum, group in
-      let known = round.offers[group]?.ownBytes ?? busy[group]
-      let size = known ?? cluster.host.shard(group)?.ownBytes
+      let known = round.offers[group]?.storedBytes ?? busy[group]
+      let size = known ?? cluster.host.shard(group)?.storedBytes
       return sum + (size ?? demand.usedBytes / round.groups.count)
     }
     isSatisfied = usedBytes < demand.limit
@@ -143,7 +143,7 @@ final class Evictor {
     for ((group, offer), count) in chosen {
       let byteCount = offer.byteCount(ofFirst: count)
       shares[group] = Double(byteCount) / Double(total)
-      busy[group] = offer.ownBytes - byteCount
+      busy[group] = offer.storedBytes - byteCount
       cluster.write(offer.eviction(ofFirst: count), to: group) { [self] outcome, reply in
         answered(group, in: writes)
         guard outcome == .done, let count = RESPReader.integer(reply.rawSpan), count > 0 else {

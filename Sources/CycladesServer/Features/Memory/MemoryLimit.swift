@@ -32,7 +32,11 @@ struct MemoryLimit {
 
   /// In bytes; `nil` for no limit.
   var limit: Int? {
-    didSet { if limit != oldValue { excess = -1 } }
+    didSet {
+      if limit == oldValue { return }
+      excess = -1
+      inheritedExcess = .max / 4
+    }
   }
   /// Which keys are evicted at the limit.
   var policy: MemoryPolicy
@@ -44,6 +48,8 @@ struct MemoryLimit {
   private(set) var excess = -1
   /// The lowest `excess` since the limit was reached.
   private var leastExcess = 0
+  /// What is left of the excess that the node had when the limit was set.
+  private var inheritedExcess = Int.max / 4
   /// Whether to report `Shortage.evicting`.
   var needsOldLeaders = false
   private var others: [NodeID: Report] = [:]
@@ -88,18 +94,20 @@ struct MemoryLimit {
   }
 
   /// How far writes may outrun eviction.
-  private var margin: Int { limit.map { max($0 / 32, min($0 / 8, 1 << 20), 1) } ?? 0 }
+  private var margin: Int { limit.map { max($0 / 32, min($0 / 16, 256 << 10), 1) } ?? 0 }
 
   /// Whether the node is over its limit, and can evict keys.
   private(set) var mustEvict = false
 
   /// Whether writes have outrun eviction. After the limit was lowered, they need not wait for all
   /// of the difference.
-  var isBeyondMargin: Bool { mustEvict && excess >= leastExcess + margin }
+  var isBeyondMargin: Bool { mustEvict && excess >= inheritedExcess + margin }
 
   /// What the writes in flight on this node may add; `nil` unless it evicts at a limit.
   var writeAllowance: Int? {
-    limit == nil || policy == .noEviction ? nil : margin + min(max(-excess, 0), .max / 2)
+    if limit == nil || policy == .noEviction { return nil }
+    // Only a lag stops all writes, because this node's replicas may be behind.
+    return max(margin + inheritedExcess + min(-excess, .max / 2), margin / 4)
   }
 
   /// Whether commands that may need more memory are refused.
@@ -154,6 +162,7 @@ struct MemoryLimit {
     let wasFull = excess >= 0
     excess = limit.map { used - $0 } ?? -1
     leastExcess = wasFull ? max(min(excess, leastExcess), 0) : excess
+    inheritedExcess = max(min(excess, inheritedExcess), 0)
     mustEvict = excess >= 0 && canEvict
     let asksOldLeaders = mustEvict && needsOldLeaders
     own = excess >= 0 && !canEvict ? .memory : isDiskFull ? .disk : asksOldLeaders ? .evicting : nil

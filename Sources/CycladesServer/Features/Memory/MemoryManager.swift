@@ -25,6 +25,8 @@ final class MemoryManager: Feature {
   private var trimmer = HeapTrimmer()
   /// Of this reactor's shards, at the last measurement.
   private var ownBytes = 0
+  /// What transactions have staged, if `ownBytes` leaves that out.
+  private var stagedBytes = 0
   private var sawEvictions = false
 
   /// How often growth bounds are renewed when there is no limit.
@@ -125,7 +127,9 @@ final class MemoryManager: Feature {
     if let notice { cluster.host.remind(notice.rawSpan) }
     evict(used: used, now)
     trimmer.trimIfDue(usedBytes: used, on: cluster.reactor)
-    let growth = state.value.growth(ofEachOf: cluster.table.shards.count, used: used)
+    // A cache can stage any value that it could store.
+    let overstaged = max(0, stagedBytes - (limit ?? 0))
+    let growth = state.value.growth(ofEachOf: cluster.table.shards.count, used: used + overstaged)
     for shard in cluster.localShards { shard.bound(growth: growth) }
     splitting = cluster.host.held.filter {
       cluster.host.shard(UInt32($0))?.endWithLeftoverKeys != nil
@@ -137,9 +141,12 @@ final class MemoryManager: Feature {
   private func measureShards(_ now: Instant) -> (usedBytes: Int, evictableCount: Int) {
     let before = exchange(&ownBytes, with: 0)
     var evictableCount = 0
+    let evicts = state.value.writeAllowance != nil
+    stagedBytes = 0
     for shard in cluster.localShards {
       shard.track(policy, now: now.nanoseconds / 1_000_000)
-      ownBytes += shard.ownBytes
+      ownBytes += evicts ? shard.storedBytes : shard.ownBytes
+      if evicts { stagedBytes += shard.stagedBytes }
       evictableCount += shard.evictableCount(policy)
       collectEvictions(of: shard)
     }
