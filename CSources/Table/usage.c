@@ -114,7 +114,9 @@ static double coldness_of(const cyc_table *table, const cyc_entry *entry, cyc_me
   const uint32_t used_at = usage->last_uses[(usage->period - age) % CYC_PERIODS];
   const uint64_t idle = (uint32_t)(usage->now / TICK) - used_at;
   const uint64_t idle_max = (usage->now - usage->spared_at) / TICK;
-  return 1 + (double)(idle < idle_max ? idle : idle_max) + (double)age / CYC_PERIODS;
+  /* Within a period the largest goes last: it may be the new value that needs the room. */
+  const double order = age - entry->value_length / 0x1p32;
+  return 1 + (double)(idle < idle_max ? idle : idle_max) + order / CYC_PERIODS;
 }
 
 /* Moves the hand over the next keys, but over none twice. Returns their number. */

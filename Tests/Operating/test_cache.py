@@ -1,5 +1,6 @@
 """Three nodes as a cache, and their resident memory."""
 
+import json
 import re
 import signal
 import time
@@ -9,6 +10,7 @@ from pathlib import Path
 import redis
 from harness import wait_for
 from nodes import NodeTest
+from redis.crc import key_slot
 
 MIB = 1 << 20
 SESSIONS = [f"session:{number}" for number in range(200)]
@@ -59,6 +61,23 @@ class CacheTest(NodeTest):
         pipeline.execute()
         self.assert_full(nodes)
 
+    def test_copies_and_scripts(self):
+        nodes = self.cache("allkeys-lru", mebibytes=16)
+        script = "redis.call('SET', KEYS[1], string.rep('v', 20000))"
+
+        def create(number):
+            pipeline = nodes[number % 3].client().pipeline(transaction=False)
+            pipeline.set(f"{{{number}}}", bytes(100_000))
+            for copy in range(100):
+                pipeline.copy(f"{{{number}}}", f"{{{number}}}{copy}")
+            for made in range(500):
+                pipeline.eval(script, 1, f"{{{number}}}:{made}")
+            pipeline.execute()
+
+        with ThreadPoolExecutor(6) as pool:
+            list(pool.map(create, range(6)))
+        self.assert_full(nodes)
+
     def test_a_large_value_displaces_only_its_size(self):
         nodes = self.cache("allkeys-lru", mebibytes=32)
         client = nodes[0].client()
@@ -79,6 +98,10 @@ class CacheTest(NodeTest):
         store(client, SESSIONS, 100, ex=1000)
         self.assertRaises(redis.OutOfMemoryError, client.set, "huge", bytes(self.limit), ex=1000)
         self.assertRaises(redis.OutOfMemoryError, client.setrange, "huge", self.limit + 1, "x")
+        transaction = client.pipeline()
+        for _ in range(9):
+            transaction.rpush("huge", bytes(MIB))
+        self.assertRaises(redis.OutOfMemoryError, transaction.execute)
         self.assertEqual(client.dbsize(), len(SESSIONS))
         with self.assertRaises(redis.OutOfMemoryError):
             for number in range(200):
@@ -124,3 +147,24 @@ class CacheTest(NodeTest):
 
 class ShardedCacheTest(CacheTest):
     shape = ("--shards=16", "--reactors=2")
+
+    def test_a_dead_shard_holds_up_no_other(self):
+        one, *others = self.nodes(5, "--shards=16", "--max-memory=4MB", "--max-memory-policy=allkeys-lru")
+        client = one.client()
+        shards = json.loads(client.execute_command("CYCLADES", "STATUS"))["shards"]
+
+        def holders(tag):
+            slot = key_slot(tag.encode())
+            return next(set(shard["planned"]) for shard in shards if shard["firstSlot"] <= slot <= shard["lastSlot"])
+
+        tags = [f"{{{number}}}" for number in range(200)]
+        lost = holders(dead := next(tag for tag in tags if 1 in holders(tag))) - {1}
+        alive = next(tag for tag in tags if 1 in holders(tag) and not lost <= holders(tag))
+        for node in others:
+            if node.id in lost:
+                node.kill()
+        stuck = [one.client().connection_pool.make_connection() for _ in range(10)]
+        for connection in stuck:
+            connection.send_command("SET", dead, bytes(300_000))
+        store(client, [f"{alive}{number}" for number in range(100)], 100_000)
+        self.assertFalse(any(connection.can_read() for connection in stuck))

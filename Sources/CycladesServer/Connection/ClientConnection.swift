@@ -70,8 +70,7 @@ final class ClientConnection {
   var slowReader = SlowReader()
   /// Commands and parts of commands that were submitted to shards and have not completed.
   private(set) var submittedCount = 0
-  /// Their share of `WriteThrottle.pendingBytes`.
-  private var pendingGrowth = 0
+  var writeShare = WriteThrottle.Share()
   private var deferred = DeferredCommands()
   /// An upper bound on the bytes of pushes that the client has not read.
   private var pushedBytes = 0
@@ -443,9 +442,10 @@ final class ClientConnection {
   /// Describes the submission of the current command to a group.
   func pendingCommand(for destination: Destination, isWrite: Bool, byteCount: Int) -> PendingCommand
   {
-    PendingCommand(
+    let isScript = lastCommand!.flags.contains(.script)
+    return PendingCommand(
       destination: destination, isWrite: isWrite, command: lastCommand!.code, byteCount: byteCount,
-      growth: isWrite ? byteCount + WriteThrottle.keyOverhead : 0,
+      growth: byteCount + (isScript ? WriteThrottle.scriptGrowth : WriteThrottle.keyOverhead),
       startedAt: reactor.now.nanoseconds)
   }
 
@@ -453,7 +453,7 @@ final class ClientConnection {
   func began(_ pending: PendingCommand) {
     order.began(pending)
     window.began(pending)
-    addGrowth(pending.growth)
+    clients.throttle.began(pending, of: self)
     clients.replyBudget.began()
     if case .shard(let group) = pending.destination {
       clients.cluster.rebalancer?.shardLoad?.note(group, isPinned: port == .plain)
@@ -461,19 +461,14 @@ final class ClientConnection {
     submittedCount += 1
   }
 
-  private func addGrowth(_ byteCount: Int) {
-    pendingGrowth &+= byteCount
-    clients.throttle.pendingBytes &+= byteCount
-  }
-
-  private func ended(_ pending: PendingCommand, _ sequence: UInt64) {
+  private func ended(_ pending: PendingCommand, _ sequence: UInt64, _ outcome: Outcome) {
     order.ended(pending, sequence: sequence)
     if order.sequencedCount > 0, order.directCount == 0, pending.destination != .severalShards {
       node.directCommandsEnded(of: self)
     }
     if pending.isWrite, clients.hasTrackers { node.trackedWriteEnded() }
     window.ended(pending)
-    addGrowth(-pending.growth)
+    clients.throttle.ended(pending, of: self, isDone: outcome == .done)
     clients.replyBudget.ended()
     submittedCount -= 1
   }
@@ -499,7 +494,7 @@ final class ClientConnection {
     switch replies.expectation(of: id.sequence) {
     case .nothing: preconditionFailure("a command is completed once")
     case .one(let pending):
-      ended(pending, id.sequence)
+      ended(pending, id.sequence, outcome)
       if case .blocked(id.sequence, let handler) = barrier {
         handler.completeAttempt(of: self, outcome, reply)
         break
@@ -517,7 +512,7 @@ final class ClientConnection {
       }
     case .parts(let gather):
       let pending = gather.parts[id.part].pending
-      ended(pending, id.sequence)
+      ended(pending, id.sequence, outcome)
       guard gather.complete(part: id.part, outcome, reply) else { break }
       recordLatency(of: pending)
       clients.statistics.counters.note(gather.outcome)
@@ -656,7 +651,7 @@ final class ClientConnection {
     for command in deferred.queue { _ = clients.compose(command.run) }
     deferred = DeferredCommands()
     clients.replyBudget.ended(submittedCount)
-    addGrowth(-pendingGrowth)
+    clients.throttle.closed(self)
     submittedCount = 0
   }
 

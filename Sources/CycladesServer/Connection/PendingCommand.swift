@@ -7,7 +7,7 @@ struct PendingCommand {
   var command: UInt16 = 0
   /// The size of the packed command, plus that of any zero padding that it creates.
   var byteCount: Int
-  /// About how much memory it may add.
+  /// About how much memory it may add, if it is a write.
   var growth = 0
   /// The start of the event loop iteration in which it arrived, in nanoseconds.
   var startedAt: UInt64 = 0

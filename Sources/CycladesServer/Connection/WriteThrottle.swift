@@ -8,6 +8,15 @@ import DequeModule
 final class WriteThrottle {
   enum Verdict { case start, wait, timedOut }
 
+  /// One client's writes in flight.
+  struct Share {
+    fileprivate var byteCount = 0
+    /// That of its last write.
+    fileprivate var destination = Destination.severalShards
+    /// When one of them last began or ended.
+    fileprivate var changedAt = Instant(nanoseconds: 0)
+  }
+
   private struct Waiter {
     let client: ClientConnection
     let byteCount: Int
@@ -15,7 +24,7 @@ final class WriteThrottle {
   }
 
   /// What the writes in flight may add.
-  var pendingBytes = 0
+  private var pendingBytes = 0
   /// The limit of that.
   private var allowance = Int.max
   private var queue: Deque<Waiter> = []
@@ -25,11 +34,18 @@ final class WriteThrottle {
   private var current: UInt64?
   private var progressAt = Instant(nanoseconds: 0)
   private var hasWaiters = false
+  /// Where writes do not complete. They are not counted, so that other shards' writers go on.
+  private var stuck: Set<Destination> = []
+  private var stuckCheckAt = Instant(nanoseconds: 0)
   /// How long writers wait while nothing moves.
   private let timeout: Duration
 
   /// About what a key takes beyond its bytes.
   static let keyOverhead = 64
+  /// What a script is presumed to add, and a copy of a value whose size is unknown here.
+  static let scriptGrowth = 8 << 10
+  static let copyGrowth = 64 << 10
+  private static let stuckDelay = Duration.milliseconds(400)
 
   init(timeout: Duration) { self.timeout = timeout }
 
@@ -55,6 +71,43 @@ final class WriteThrottle {
     return .wait
   }
 
+  func began(_ pending: PendingCommand, of client: ClientConnection) {
+    guard isEnabled, pending.isWrite, stuck.isEmpty || !stuck.contains(pending.destination) else {
+      return
+    }
+    pendingBytes += pending.growth
+    client.writeShare = Share(
+      byteCount: client.writeShare.byteCount + pending.growth, destination: pending.destination,
+      changedAt: client.reactor.now)
+  }
+
+  func ended(_ pending: PendingCommand, of client: ClientConnection, isDone: Bool) {
+    guard isEnabled || pendingBytes > 0, pending.isWrite else { return }
+    discount(pending.growth, of: client)
+    guard isDone else { return }
+    if allowance > 0 { progressAt = client.reactor.now }
+    if !stuck.isEmpty { stuck.remove(pending.destination) }
+  }
+
+  func closed(_ client: ClientConnection) { discount(.max, of: client) }
+
+  private func discount(_ byteCount: Int, of client: ClientConnection) {
+    let counted = min(byteCount, client.writeShare.byteCount)
+    pendingBytes -= counted
+    client.writeShare.byteCount -= counted
+    client.writeShare.changedAt = client.reactor.now
+  }
+
+  private func discountStuckWrites(of clients: Clients, now: Instant) {
+    guard now >= stuckCheckAt, !clients.cluster.isUnsharded else { return }
+    stuckCheckAt = now + Self.stuckDelay / 4
+    for client in clients.all
+    where client.writeShare.byteCount > 0 && now - client.writeShare.changedAt > Self.stuckDelay {
+      stuck.insert(client.writeShare.destination)
+      discount(.max, of: client)
+    }
+  }
+
   /// Keys were evicted, so waiting is not in vain.
   func noteProgress(at now: Instant) { progressAt = now }
 
@@ -64,12 +117,12 @@ final class WriteThrottle {
     guard hasWaiters else { return }
     turns.removeAll(keepingCapacity: true)
     current = nil
+    if let first = queue.first { discountStuckWrites(of: first.client.clients, now: now) }
     var room = allowance - pendingBytes
     while let first = queue.first, room > 0 || now - max(first.since, progressAt) > timeout {
       queue.removeFirst()
       guard first.client.isRegistered else { continue }
       turns[first.client.id] = room > 0 ? .start : .timedOut
-      if room > 0 { progressAt = now }
       room -= first.byteCount + Self.keyOverhead
       first.client.resumeIfPossible()
     }

@@ -79,7 +79,7 @@ package enum VersionGate {
   case conditionalEvictions
   /// A `SETBIT` that changes nothing breaks no `WATCH`.
   case unwatchedNoOps
-  /// `ZINTER` aggregates an infinite score of weight 0 as Redis does.
+  /// `ZINTER` and `ZUNION` aggregate signed zeros, and an infinite score of weight 0, as Redis does.
   case undefinedWeightedScores
 
   /// The first cluster version with the new behaviour.

@@ -32,7 +32,7 @@ final class Evictor {
     let groups: [UInt32]
     var offers: [UInt32: EvictionOffer] = [:]
     var isWriting = false
-    var pendingCount = 0
+    var awaited: Set<UInt32> = []
     /// When to go on without the shards that have not answered.
     var deadline: Instant?
     var chosenCount = 0
@@ -56,6 +56,8 @@ final class Evictor {
   private var wasAlone = false
   /// The shards that owe an answer, which rounds skip, and their expected sizes.
   private var busy: [UInt32: Int] = [:]
+  /// The shards that have not answered since a round gave up on them. No round waits for them.
+  private var silent: Set<UInt32> = []
   /// Each shard's share of the last evicted bytes.
   private var shares: [UInt32: Double] = [:]
 
@@ -76,7 +78,8 @@ final class Evictor {
     if sawEvictions || demand == nil { progressAt = now }
     if demand == nil { isSatisfied = false }
     if let round {
-      guard round.pendingCount == 0 || round.deadline.map({ now >= $0 }) == true else { return }
+      guard round.awaited.isEmpty || round.deadline.map({ now >= $0 }) == true else { return }
+      silent.formUnion(round.awaited)
       if !round.isWriting, let demand, write(round, demand) { return }
       self.round = nil
       hasOldLeader = round.hasOldLeader
@@ -99,10 +102,11 @@ final class Evictor {
       let byteCount = Int(2 * share * Double(demand.portion(of: demand.excess) + demand.slack))
       // A replica on another reactor is taken to be of the mean size.
       busy[group] = cluster.host.shard(group)?.storedBytes ?? demand.usedBytes / groups.count
-      round.pendingCount += 1
+      if !silent.contains(group) { round.awaited.insert(group) }
       cluster.read(EvictionOffer.query(byteCount, demand.policy), from: group) { [self] in
         answered(group, in: round)
         guard $0 == .done else { return }
+        silent.remove(group)
         round.offers[group] = EvictionOffer(decoding: $1)
         if round.offers[group] == nil { round.hasOldLeader = true }
       }
@@ -135,7 +139,7 @@ final class Evictor {
     let writes = Round(round.groups)
     writes.isWriting = true
     writes.hasOldLeader = round.hasOldLeader
-    writes.pendingCount = chosen.count
+    writes.awaited = Set(chosen.map(\.0.key))
     writes.chosenCount = counts.reduce(0, +)
     self.round = writes
     let total = chosen.reduce(0) { $0 + $1.0.value.byteCount(ofFirst: $1.1) }
@@ -158,9 +162,9 @@ final class Evictor {
 
   private func answered(_ group: UInt32, in round: Round) {
     busy[group] = nil
-    round.pendingCount -= 1
+    round.awaited.remove(group)
     round.deadline = cluster.reactor.now + Self.stragglerTimeout
     // Shards cannot be measured during a completion.
-    if round.pendingCount == 0 { cluster.reactor.schedule(after: .zero) {} }
+    if round.awaited.isEmpty { cluster.reactor.schedule(after: .zero) {} }
   }
 }

@@ -16,7 +16,7 @@ struct HeapTrimmer {
   private static let backoffMax = Duration.seconds(300)
   private static let gainMin = 4 << 20
   /// Trimming takes at most one part in so many of the time.
-  private static let dutyDivisor = 50
+  private static let dutyDivisor = 20
 
   mutating func trimIfDue(usedBytes: Int, on reactor: Reactor) {
     guard reactor.now >= checkAt, !reactor.isSimulated else { return }

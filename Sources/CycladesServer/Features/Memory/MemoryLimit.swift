@@ -107,7 +107,7 @@ struct MemoryLimit {
   var writeAllowance: Int? {
     if limit == nil || policy == .noEviction { return nil }
     // Only a lag stops all writes, because this node's replicas may be behind.
-    return max(margin + inheritedExcess + min(-excess, .max / 2), margin / 4)
+    return max(margin + min(inheritedExcess - excess, margin), margin / 4)
   }
 
   /// Whether commands that may need more memory are refused.

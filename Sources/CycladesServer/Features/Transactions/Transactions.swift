@@ -135,6 +135,12 @@ final class Transactions: Feature {
   ) -> Bool {
     if command.flags.contains(.script), scripts.pausesForLookup(client, arguments) { return false }
     guard fits(request.byteCount, for: client) else { return true }
+    if clients.throttle.isEnabled, command.flags.contains(.denyOOM),
+      transaction(of: client).byteCount + request.byteCount > admission.requestBytesMax
+    {
+      admission.rejectForSpace(client)
+      return true
+    }
     var command = command
     if command.flags.contains(.script), command.scope != .server {
       guard admitsScript(command, arguments, for: client) else { return true }

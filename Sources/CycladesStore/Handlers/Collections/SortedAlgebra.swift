@@ -120,7 +120,12 @@ extension Shard {
   private func combine(_ call: borrowing Invocation, _ given: Combination) -> ScoredBuffer {
     var combination = given
     combination.sortBySize { count(of: call[$0]) }
-    let (keys, aggregate) = (combination.keys, combination.aggregate)
+    let keys = combination.keys
+    let followsRedis = clusterVersion.has(.undefinedWeightedScores)
+    func aggregate(_ a: Double, _ b: Double) -> Double {
+      // Of 0 and -0, the first stays.
+      followsRedis && combination.aggregate == .max && a == b ? a : combination.aggregate(a, b)
+    }
     var result = ScoredBuffer()
     func weighted(_ score: Double, _ weight: Double) -> Double {
       let product = score * weight
@@ -150,13 +155,12 @@ extension Shard {
         }
       }
     case .intersection, .union:
-      let keepsNaN = clusterVersion.has(.undefinedWeightedScores)
       forEachScored(call[keys[0].argument]) { member, score in
         var total = weighted(score, keys[0].weight)
         for key in keys.dropFirst() {
           guard let score = self.score(of: member, in: call[key.argument]) else { return true }
           // An undefined product makes a sum 0, and is no minimum or maximum.
-          total = aggregate(total, keepsNaN ? score * key.weight : weighted(score, key.weight))
+          total = aggregate(total, followsRedis ? score * key.weight : weighted(score, key.weight))
         }
         result.append(member, total)
         return true
