@@ -98,8 +98,21 @@ final class ScriptDirectory: Feature {
     notice.append(littleEndian: number)
     for digest in digests { notice.append(contentsOf: digest.utf8) }
     cluster.host.notify(notice.bytes.rawSpan)
-    cluster.reactor.schedule(after: peers.isEmpty ? .zero : Self.lookupTimeout) { [weak self] in
-      self?.lookups.removeValue(forKey: number)?.done()
+    expire(
+      number, after: peers.isEmpty ? .zero : Self.lookupTimeout,
+      deadline: cluster.reactor.now + cluster.configuration.timeout)
+  }
+
+  /// Waits longer for a node that is alive: its answer may be queued behind large log entries.
+  private func expire(_ number: UInt64, after delay: Duration, deadline: Instant) {
+    cluster.reactor.schedule(after: delay) { [weak self] in
+      guard let self, let lookup = lookups[number] else { return }
+      if cluster.reactor.now < deadline,
+        !lookup.waitingFor.isDisjoint(with: cluster.host.connectedPeers)
+      {
+        return expire(number, after: Self.lookupTimeout, deadline: deadline)
+      }
+      lookups.removeValue(forKey: number)?.done()
     }
   }
 
