@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "CCycladesRows.h"
+#include "calendar.h"
 
 typedef struct {
   const uint8_t *at, *end;
@@ -117,12 +118,6 @@ static bool time_of_day(parser *p) {
   return zone(p) && p->at == p->end;
 }
 
-// Days since 1970. Years begin in March here, so that a leap day is their last.
-static inline int64_t first_day(int year, int month) {
-  uint32_t count = (uint32_t)(12 * (year + 400) + month - 3), y = count / 12;
-  return (int64_t)(365 * y + y / 4 - y / 100 + y / 400 + (153 * (count % 12) + 2) / 5) - 865565;
-}
-
 static cyc_date finish(parser *p, uint8_t status) {
   if (p->month < 1 || p->month > 12 || p->day < 1 || p->day > 31) return (cyc_date){0};
   if (!time_of_day(p)) return (cyc_date){.status = CYC_DATE_PREFIX};
@@ -166,7 +161,8 @@ static cyc_date month_first(parser *p) {
   return last_year(p, CYC_DATE_VALID);
 }
 
-cyc_date cyc_date_parse(cyc_cell cell, uint8_t order) {
+// Out of line, so that the fast path sets up no parser.
+__attribute__((noinline)) static cyc_date any_form(cyc_cell cell, uint8_t order) {
   const cyc_date none = {0};
   parser p = begin(cell);
   if (!is_digit(peek(&p))) {
@@ -204,6 +200,25 @@ cyc_date cyc_date_parse(cyc_cell cell, uint8_t order) {
   // 1.2.10 is a version, and 10.1.20.3 an address.
   bool is_odd = date.status == CYC_DATE_PREFIX || width + second_width < 4;
   return mark == '.' && p.year < 100 && is_odd ? none : date;
+}
+
+// Returns -1 unless both bytes are digits.
+static inline int two_digits(const uint8_t *at) {
+  return is_digit(at[0]) && is_digit(at[1]) ? (at[0] - '0') * 10 + (at[1] - '0') : -1;
+}
+
+// The fast path takes a valid YYYY-MM-DD, except for a leap day.
+cyc_date cyc_date_parse(cyc_cell cell, uint8_t order) {
+  static const uint8_t lengths[12] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
+  const uint8_t *at = cell.bytes;
+  if (cell.length != 10 || at[4] != '-' || at[7] != '-') return any_form(cell, order);
+  int century = two_digits(at), year = two_digits(at + 2);
+  int month = two_digits(at + 5), day = two_digits(at + 8);
+  if (century < 0 || year < 0 || month < 1 || month > 12 || day < 1 || day > lengths[month - 1]) {
+    return any_form(cell, order);
+  }
+  int64_t days = first_day(100 * century + year, month) + day - 1;
+  return (cyc_date){.seconds = 86400 * days, .precision = CYC_DATE_DAY, .status = CYC_DATE_VALID};
 }
 
 static cyc_date since_epoch(parser *p) {

@@ -105,6 +105,18 @@ static inline bool cyc_cell_key(cyc_cell cell, uint8_t *out) {
   return true;
 }
 
+// A time zone. It caches its last lookup, so each thread opens its own.
+typedef struct cyc_zone cyc_zone;
+
+// Opens UTC, an offset such as +01:00 or -0530, or an IANA name in TZDIR or /usr/share/zoneinfo.
+// Returns NULL if the zone is unknown or its file is corrupt.
+cyc_zone *cyc_zone_open(const char *name);
+void cyc_zone_close(cyc_zone *zone);
+// Seconds east of UTC at an instant.
+int32_t cyc_zone_offset(cyc_zone *zone, int64_t utc_seconds);
+// The instant of a local time. In a gap or an overlap, the offset before the transition applies.
+int64_t cyc_zone_instant(cyc_zone *zone, int64_t local_seconds);
+
 // The status of a date, which is 0 for text that is none.
 static const uint8_t CYC_DATE_VALID = 1;
 static const uint8_t CYC_DATE_TWO_WAYS = 2;   // 01/02/2024, read with the day first
