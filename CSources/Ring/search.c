@@ -45,6 +45,8 @@
 
 #ifdef __SSE2__
 #include <emmintrin.h>
+#elif defined(__ARM_NEON)
+#include <arm_neon.h>
 #endif
 
 #include "CCycladesRing.h"
@@ -97,6 +99,12 @@ static inline uint32_t count_below(const cell *cell, int16_t remainder) {
   // Remainders ascend, so the mask is a run of ones from bit 0 on.
   uint32_t mask = (uint32_t)_mm_movemask_epi8(_mm_packs_epi16(low, high));
   return (uint32_t)__builtin_ctz(~mask);
+#elif defined(__ARM_NEON)
+  const int16x8_t bound = vdupq_n_s16(remainder);
+  uint16x8_t low = vcltq_s16(vld1q_s16(cell->remainders), bound);
+  uint16x8_t high = vcltq_s16(vld1q_s16(cell->remainders + 8), bound);
+  // A true lane is -1.
+  return (uint16_t)-vaddvq_u16(vaddq_u16(low, high));
 #else
   uint32_t below = 0;
   for (uint32_t i = 0; i < CELL_ENDS; i++) below += cell->remainders[i] < remainder;

@@ -1,10 +1,7 @@
 // Separated values. A row is scanned 64 bytes at a time: the separators up to the next quote or
 // line end come out of one bit mask, without a branch for each.
 #include "CCycladesRows.h"
-
-#if defined(__SSE2__)
-#include <emmintrin.h>
-#endif
+#include "vector.h"
 
 // Each entry point gets its own copy of the scanner, in which the syntax's constants are folded.
 #define SPECIALISED static inline __attribute__((always_inline))
@@ -39,17 +36,16 @@ SPECIALISED masks classify(
   masks found = {0, left < 64 ? ~(uint64_t)0 << left : 0};
   const bool finds_quotes = s.is_table || s.dialect.quotes;
   text += from;
-#if defined(__SSE2__)
+#if HAS_VECTORS
   for (; at < count && (s.is_table || length >= 16); at += 16) {
     // Without slack, the last load overlaps the bytes before it.
     uint32_t back = at + 16 > count ? at + 16 - count : 0;
-    __m128i v = _mm_loadu_si128((const __m128i *)(text + at - back)), stops = _mm_setzero_si128();
-    if (finds_quotes) stops = _mm_cmpeq_epi8(v, _mm_set1_epi8((char)s.quote));
-    if (s.ends_at_lf) stops = _mm_or_si128(stops, _mm_cmpeq_epi8(v, _mm_set1_epi8('\n')));
-    if (s.is_table) stops = _mm_or_si128(stops, _mm_cmpeq_epi8(v, _mm_set1_epi8('\r')));
-    __m128i hits = _mm_cmpeq_epi8(v, _mm_set1_epi8((char)wanted));
-    found.stops |= (uint64_t)_mm_movemask_epi8(stops) >> back << at;
-    found.wanted |= (uint64_t)_mm_movemask_epi8(hits) >> back << at;
+    vector v = vector_load(text + at - back), stops = {0};
+    if (finds_quotes) stops = vector_equal(v, s.quote);
+    if (s.ends_at_lf) stops = vector_or(stops, vector_equal(v, '\n'));
+    if (s.is_table) stops = vector_or(stops, vector_equal(v, '\r'));
+    found.stops |= vector_mask(stops) >> back << at;
+    found.wanted |= vector_mask(vector_equal(v, wanted)) >> back << at;
   }
 #endif
   for (; at < count; at++) {
@@ -198,8 +194,8 @@ uint32_t cyc_csv_cells(
     } else if (!dialect.trims && dialect.separator != ' ') {
       from = start, to = end;
     }
-#if defined(__SSE2__)
-    if (to - from > 16 || _mm_movemask_epi8(_mm_loadu_si128((const __m128i *)(text + from))) != 0)
+#if HAS_VECTORS
+    if (to - from > 16 || !vector_is_ascii(vector_load(text + from)))
 #endif
       flags |= cyc_cell_flags(text + from, to - from);
     cells[i] = (cyc_cell){text + from, to - from, flags};

@@ -29,6 +29,8 @@
 
 #if defined(__SSE2__)
 #include <emmintrin.h>
+#elif defined(__ARM_NEON)
+#include <arm_neon.h>
 #endif
 
 #define ENTRY_HEAD 24
@@ -80,6 +82,11 @@ static inline uint32_t equal_tags(const uint32_t *tags, uint32_t tag) {
   __m128i high = _mm_cmpeq_epi32(_mm_loadu_si128((const __m128i *)(tags + 4)), wanted);
   __m128i both = _mm_packs_epi32(low, high);
   return (uint32_t)_mm_movemask_epi8(_mm_packs_epi16(both, _mm_setzero_si128()));
+#elif defined(__ARM_NEON)
+  const uint32x4_t wanted = vdupq_n_u32(tag);
+  uint16x4_t low = vmovn_u32(vceqq_u32(vld1q_u32(tags), wanted));
+  uint16x8_t both = vmovn_high_u32(low, vceqq_u32(vld1q_u32(tags + 4), wanted));
+  return vaddvq_u16(vandq_u16(both, (uint16x8_t){1, 2, 4, 8, 16, 32, 64, 128}));
 #else
   uint32_t mask = 0;
   for (int i = 0; i < SLOTS; i++) mask |= (uint32_t)(tags[i] == tag) << i;

@@ -12,8 +12,8 @@
 // words, when fewer than 33 free spans are left (64 bytes end at most 32 words, and the span of a
 // word that starts is written before it is known to count).
 //
-// SSE2 is the x86-64 baseline; anything else classifies by eight bytes in a register (SWAR). Both
-// masks are the same, which the tests check through `cyc_text_words_reference`.
+// Without SSE2 or NEON, eight bytes are classified in a register (SWAR). All masks are the same,
+// which Tests/Native/simd.sh checks.
 #include <assert.h>
 #include <string.h>
 
@@ -21,6 +21,8 @@
 
 #if defined(__SSE2__)
 #include <emmintrin.h>
+#elif defined(__ARM_NEON)
+#include <arm_neon.h>
 #endif
 
 static int is_space(uint8_t byte) {
@@ -47,6 +49,18 @@ static inline uint64_t separators(const uint8_t *bytes, int any) {
     mask |= (uint64_t)(uint16_t)_mm_movemask_epi8(hit) << (part * 16);
   }
   return mask;
+}
+#elif defined(__ARM_NEON)
+static inline uint64_t separators(const uint8_t *bytes, int any) {
+  uint8x16_t bits[4];
+  for (int part = 0; part < 4; part++) {
+    uint8x16_t v = vld1q_u8(bytes + part * 16), hit = vceqq_u8(v, vdupq_n_u8(any ? ' ' : '\n'));
+    if (any) hit = vorrq_u8(hit, vcleq_u8(vsubq_u8(v, vdupq_n_u8('\t')), vdupq_n_u8('\r' - '\t')));
+    bits[part] = vandq_u8(hit, vreinterpretq_u8_u64(vdupq_n_u64(0x8040201008040201)));
+  }
+  // NEON has no movemask: three rounds of pairwise sums gather the bits of eight lanes in a byte.
+  uint8x16_t sums = vpaddq_u8(vpaddq_u8(bits[0], bits[1]), vpaddq_u8(bits[2], bits[3]));
+  return vgetq_lane_u64(vreinterpretq_u64_u8(vpaddq_u8(sums, sums)), 0);
 }
 #else
 // 0x80 in every byte of `word` that equals `byte`; exact, no carry crosses a byte.
@@ -180,7 +194,7 @@ size_t cyc_text_cut(const uint8_t *text, size_t length, int any) {
 }
 
 // Candidates have the needle's first and last byte at the right distance; 16 places are tested at
-// once and few survive. The tail, and machines without SSE2, look for the first byte by memchr.
+// once and few survive. The tail, and machines without SIMD, look for the first byte by memchr.
 size_t cyc_text_find(
   const uint8_t *text, size_t length, size_t from, const uint8_t *needle, size_t needle_length) {
   assert(needle_length > 0);
@@ -195,6 +209,20 @@ size_t cyc_text_find(
     __m128i both = _mm_and_si128(_mm_cmpeq_epi8(a, first_byte), _mm_cmpeq_epi8(b, last_byte));
     for (uint32_t hits = (uint32_t)_mm_movemask_epi8(both); hits != 0; hits &= hits - 1) {
       size_t place = at + (size_t)__builtin_ctz(hits);
+      if (memcmp(text + place, needle, needle_length) == 0) return place;
+    }
+  }
+#elif defined(__ARM_NEON)
+  const uint8x16_t first_byte = vdupq_n_u8(needle[0]);
+  const uint8x16_t last_byte = vdupq_n_u8(needle[needle_length - 1]);
+  for (; at + 15 <= last; at += 16) {
+    uint8x16_t a = vld1q_u8(text + at), b = vld1q_u8(text + at + needle_length - 1);
+    uint8x16_t both = vandq_u8(vceqq_u8(a, first_byte), vceqq_u8(b, last_byte));
+    // Narrowing leaves four bits of each lane.
+    uint8x8_t nibbles = vshrn_n_u16(vreinterpretq_u16_u8(both), 4);
+    uint64_t hits = vget_lane_u64(vreinterpret_u64_u8(nibbles), 0) & 0x1111111111111111;
+    for (; hits != 0; hits &= hits - 1) {
+      size_t place = at + (size_t)__builtin_ctzll(hits) / 4;
       if (memcmp(text + place, needle, needle_length) == 0) return place;
     }
   }
