@@ -12,6 +12,12 @@ from pathlib import Path
 from harness import Processes, wait_for
 
 CYCLADES = str(Path(os.environ["CYCLADES"]).resolve())
+# A file that marks a table of each format.
+LAKE_LOGS = {
+    "Delta": "_delta_log/00000000000000000000.json",
+    "Iceberg": "metadata/00000-5f2b.metadata.json",
+    "Hudi": ".hoodie/hoodie.properties",
+}
 csv.field_size_limit(1 << 30)
 
 

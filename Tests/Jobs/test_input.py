@@ -12,7 +12,7 @@ import zipfile
 import zlib
 
 from harness import free_port, wait_for
-from support import JobTest
+from support import LAKE_LOGS, JobTest
 
 LOG = "disk füll\nother\n" * 50
 
@@ -183,3 +183,23 @@ class InputTest(JobTest):
         self.fails(
             "sort --by v --input d/**/*.csv --output d/x/out", "would be in the input"
         )
+
+    def test_table_formats_are_refused(self):
+        for index, (name, log) in enumerate(LAKE_LOGS.items()):
+            files = {f"t/{log}": '{"v":7}\n', "t/data/a": "v\n1\n", "t/data/b": "v\n2\n"}
+            for path, content in files.items():
+                self.write(f"{index}/{path}", content)
+            self.write(f"{index}.zip", zipped(files))
+            (self.folder / f"{index}.link").symlink_to(f"{index}/t/data")
+            for path in ("", "/t", "/t/data/", "/**/a", ".zip", ".link", f"/t/data/a {index}/t/data/b"):
+                with self.subTest(name=name, path=path):
+                    self.fails(f"groupby --sum v --input {index}{path} --output -", name, "export")
+        self.assertEqual(self.job("groupby --sum v --input 0/t/data/a 0/t/_delta_log --output -"), "sum_v\n8\n")
+
+    def test_ordinary_and_partition_folders_are_read(self):
+        for path in ("metadata/sales.metadata.json", "data/a", "_day=1/a", "_temporary/a", "_file=1"):
+            self.write(f"d/{path}", '{"v":1}\n')
+        for path in ("d", "d/*"):
+            self.assertEqual(self.job(f"groupby --sum v --input {path} --output -"), "sum_v\n3\n")
+        self.assertEqual(self.job("groupby --by _day --sum v --input d/_d* --output -"), "_day,sum_v\n1,1\n")
+        self.fails("groupby --sum v --input d --output d/_day=2", "would be in the input")

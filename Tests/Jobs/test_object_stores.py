@@ -6,10 +6,10 @@ import random
 import subprocess
 import threading
 import zlib
-from urllib.parse import parse_qsl, urlsplit
+from urllib.parse import parse_qsl, unquote, urlsplit
 
 from harness import Node, wait_for
-from support import CYCLADES, JobTest
+from support import CYCLADES, LAKE_LOGS, JobTest
 
 
 class Bucket(http.server.BaseHTTPRequestHandler):
@@ -26,7 +26,7 @@ class Bucket(http.server.BaseHTTPRequestHandler):
 
     def serve(self):
         url, objects = urlsplit(self.path), self.server.objects
-        key, query = url.path.removeprefix("/bucket/"), dict(parse_qsl(url.query, keep_blank_values=True))
+        key, query = unquote(url.path).removeprefix("/bucket/"), dict(parse_qsl(url.query, keep_blank_values=True))
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         self.accepts_gzip = "gzip" in self.headers.get("accept-encoding", "")
         if "list-type" in query:
@@ -139,3 +139,23 @@ class ObjectStoreTests(JobTest):
             self.serve(Bucket, {"a": b"tea\n"}, scheme)
             self.assertEqual(self.job("wordcount --input s3://bucket/a --output -").split(), ["tea", "1"])
             self.assertEqual(self.errors.count("unencrypted HTTP"), warnings, self.errors)
+
+    def test_table_formats_are_refused(self):
+        plain = ("lake/t/data/a", "lake/t2/data/a", "lake/t2/metadata/a", "lake/t2/_day=1/a", "lake/t2/_file=1")
+        for name, log in LAKE_LOGS.items():
+            self.serve(Bucket, dict.fromkeys((f"lake/t/{log}", *plain), b"v\n1\n"))
+            for path in ("lake", "lake/t/", "lake/t/data", "lake/t/data/a*"):
+                with self.subTest(name=name, path=path):
+                    self.fails(f"groupby --sum v --input s3://bucket/{path} --output -", name, "s3://bucket/lake/t/")
+            self.assertEqual(self.job("groupby --sum v --input s3://bucket/lake/*2 --output -"), "sum_v\n3\n")
+
+    def test_credentials_that_may_list_only_the_input(self):
+        class Restricted(Bucket):
+            def do_GET(self):
+                if "sales" in self.path:
+                    self.serve()
+                else:
+                    self.reply(403)
+
+        self.serve(Restricted, {"teams/sales/a": b"v\n1\n"})
+        self.assertEqual(self.job("groupby --sum v --input s3://bucket/teams/sales/ --output -"), "sum_v\n1\n")

@@ -6,7 +6,11 @@ extension OutputLayout {
 
   /// Whether an entry of an input folder is skipped: a hidden name or a job's metadata.
   static func isIgnoredInput(_ name: String, in folder: String) -> Bool {
-    if PathPattern.isHidden(name[...]) { return true }
+    if PathPattern.isHidden(
+      name[...], isFolder: Files.status("\(folder)/\(name)")?.isDirectory == true)
+    {
+      return true
+    }
     // Only root can read lost+found, which must not stop the root of a volume from being an input.
     if name == lostAndFound { return unsafe access("\(folder)/\(name)", R_OK) != 0 }
     return name == "MANIFEST" && hasSignature("\(folder)/\(name)")

@@ -7,9 +7,15 @@ enum PathPattern {
     path.contains { "*?[{".contains($0) }
   }
 
-  /// Whether input scanning skips a name, as Hadoop and Spark do.
-  static func isHidden(_ name: Substring) -> Bool {
-    name.utf8.first == .point || name.utf8.first == UInt8(ascii: "_")
+  /// Whether input scanning skips a name, as Hadoop and Spark do. `_day=1` is a partition.
+  static func isHidden(_ name: Substring, isFolder: @autoclosure () -> Bool) -> Bool {
+    name.utf8.first == .point
+      || name.utf8.first == UInt8(ascii: "_") && !(name.contains("=") && isFolder())
+  }
+
+  /// Whether a component of a file's path is hidden.
+  static func hides(_ names: ArraySlice<Substring>) -> Bool {
+    names.indices.contains { isHidden(names[$0], isFolder: $0 + 1 < names.endIndex) }
   }
 
   /// Expands the braces of a pattern. As in a shell, braces without a comma stand for themselves.
@@ -35,13 +41,14 @@ enum PathPattern {
   /// Whether a pattern without braces selects a path: it matches the path or a folder above it, and
   /// no hidden name is in between.
   static func selects(_ parts: ArraySlice<Substring>, _ names: ArraySlice<Substring>) -> Bool {
-    guard let part = parts.first else { return !names.contains(where: isHidden) }
+    guard let part = parts.first else { return !hides(names) }
     guard let name = names.first else { return false }
+    let isSkipped = isHidden(name, isFolder: names.count > 1)
     if part == "**" {
       return selects(parts.dropFirst(), names)
-        || !isHidden(name) && selects(parts, names.dropFirst())
+        || !isSkipped && selects(parts, names.dropFirst())
     }
-    guard name == part || Files.matches(name, part) && !(parts.count == 1 && isHidden(name)) else {
+    guard name == part || Files.matches(name, part) && !(parts.count == 1 && isSkipped) else {
       return false
     }
     return selects(parts.dropFirst(), names.dropFirst())

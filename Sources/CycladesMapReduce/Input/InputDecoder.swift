@@ -190,7 +190,11 @@ final class InputDecoder {
         _ = try unwrap(outer, .unreadable(format, recipe: FileKind.spreadsheetRecipe))
       }
       let names = entry.split(separator: "/").filter { $0 != "." && $0 != ".." }
-      if names.contains(where: PathPattern.isHidden) {
+      if let table = LakeTable.owning(logFile: entry) {
+        let archive = StandardInput.name(of: outer.name)
+        throw table.refusal(of: archive, container: archive + "/")
+      }
+      if PathPattern.hides(names[...]) {
         archives[last].layer.hidden = entry
         continue
       }

@@ -6,14 +6,16 @@
 ///
 /// In folders and glob matches, job manifests and names that begin with `.` or `_` are skipped, as
 /// in Hadoop and Spark. The output of a finished job can thus be the input of another. The output
-/// of a running or unfinished job is rejected.
+/// of a running or unfinished job is rejected, and so is a `LakeTable`.
 enum InputFiles {
   static func find(_ paths: [String]) throws -> [InputFile] {
-    try paths.enumerated().flatMap { source, path in
+    let files = try paths.enumerated().flatMap { source, path in
       try find(path).map {
         InputFile(path: $0.path, byteCount: $0.byteCount, identity: $0.identity, source: source)
       }
     }
+    try LakeTable.check(files, from: paths)
+    return files
   }
 
   private static func find(_ path: String) throws -> [InputFile] {

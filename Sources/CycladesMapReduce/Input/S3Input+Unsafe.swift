@@ -39,7 +39,8 @@ extension S3Client {
     func folder(_ key: String) -> String { key.lastIndex(of: "/").map { String(key[...$0]) } ?? "" }
     let fixed = String(pattern.key.prefix { !PathPattern.hasWildcard(String($0)) })
     // The whole folder is listed, because a job's markers may be in it.
-    let all = try list(pattern, prefix: fixed == pattern.key ? pattern.folder : folder(fixed))
+    let prefix = fixed == pattern.key ? pattern.folder : folder(fixed)
+    let all = try list(pattern, prefix: prefix)
     let (keys, parts) = (Set(all.map(\.key)), pattern.key.split(separator: "/"))
     let matches = all.filter { PathPattern.selects(parts[...], $0.key.split(separator: "/")[...]) }
     for folder in Set(matches.map { folder($0.key) } + [pattern.folder])
@@ -48,7 +49,25 @@ extension S3Client {
     {
       throw OutputLayout.unfinished(pattern.with(key: folder).description)
     }
+    if !matches.isEmpty { try checkLakeTables(matches, of: pattern, listing: all, prefix: prefix) }
     return matches
+  }
+
+  /// Throws if a match is data of a table whose log is in the listing, or in a folder above it.
+  private func checkLakeTables(
+    _ matches: [Object], of pattern: S3Path, listing: [Object], prefix: String
+  ) throws {
+    var keys = listing.map(\.key)
+    for root in LakeTable.folders(above: prefix).dropLast() {
+      for format in LakeTable.Format.allCases {
+        keys += try firstKeys(pattern, prefix: root + format.rawValue + "/")
+      }
+    }
+    var roots: Set<String> = []
+    for table in keys.compactMap(LakeTable.owning) where roots.insert(table.root).inserted {
+      guard matches.contains(where: { table.hasData(at: $0.key) }) else { continue }
+      throw table.refusal(of: pattern.description, container: pattern.with(key: "").description)
+    }
   }
 }
 

@@ -124,7 +124,9 @@ final class OutputFolder: JobOutput {
     let names = place.utf8.dropFirst(folder.utf8.count).split(separator: UInt8(ascii: "/"))
       .map { Substring($0) }
     let patterns = parts[fixed.endIndex...]
-    return PathPattern.selects(patterns, names[...] + (patterns.contains("**") ? [part[...]] : []))
+    // Only with a file below it is the last name taken for a folder, as `_day=1` must be.
+    let addsPart = patterns.contains("**") || names.count >= patterns.count
+    return PathPattern.selects(patterns, names[...] + (addsPart ? [part[...]] : []))
   }
 
   /// Returns the real path of a folder that may not exist yet.

@@ -138,6 +138,14 @@ final class S3Client {
     }
   }
 
+  /// The first keys that have a prefix; none if the credentials may not list it.
+  func firstKeys(_ bucket: S3Path, prefix: String) throws -> [String] {
+    let query = ["list-type": "2", "prefix": prefix, "max-keys": "100"]
+    let page = try request("GET", bucket.with(key: ""), query: query, accepting: [401, 403, 404])
+      .xml
+    return page.elements("Contents").compactMap { $0["Key"] }
+  }
+
   /// The unfinished multipart uploads whose keys have a prefix.
   func uploads(_ bucket: S3Path, prefix: String) throws -> [(key: String, id: String)] {
     try pages(
