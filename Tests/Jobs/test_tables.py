@@ -119,3 +119,63 @@ class TableTest(JobTest):
         self.refuses("a," * 70000 + "\n", "groupby --count", "more than 65536 columns")
         self.refuses("k,v\na,1\na,1\n" + "a" * (65 << 20), "groupby --sum v --split 100", "64 MiB")
         self.refuses("v\n1e9999\n", "groupby --sum v", "more than 2000 digits")
+
+
+class GuessTest(JobTest):
+    def total(self, content, flags=""):
+        return self.on(content, f"groupby --sum v {flags}").splitlines()[1]
+
+    def test_a_name_among_the_values_does_not_make_the_header_data(self):
+        for content in ("country,id,greeting\nIndonesia,id,halo\nItaly,it,ciao\n", "ort,art\nUlm,art\nRom,pop\n"):
+            self.refuses(content, "groupby --count", "--header")
+        self.assertEqual(self.on("tea,Oslo\nrum,Oslo\ngin,Rome\n", "groupby --count"), "count\n3\n")
+
+    def test_a_later_file_repeats_a_name(self):
+        self.write("a", "k,v\na,1\n")
+        self.write("b", "k,v,v\na,2,30\n")
+        self.fails("groupby --sum v --input a b --output -", "'b'", 'several columns "v"')
+        self.assertEqual(self.job("groupby --by k --count --input a b --output -"), "k,count\na,2\n")
+        self.assertEqual(self.job("groupby --sum 2 --input b b --output -"), "sum_v\n4\n")
+
+    def test_json_keys_that_differ_in_case(self):
+        start = ('{"v":1,"pad":"' + "x" * 100 + '"}\n') * 4000
+        both = start + '{"v":2,"V":50}\n{"V":50,"v":3}\n{"v":null,"V":50}\n{"V":4}\n'
+        self.assertEqual(self.total(both), "4009")
+        for command in ("groupby --sum V", "sort --by v"):
+            self.refuses(both, command, "line 4001", 'both "v" and "V"')
+        self.assertEqual(self.on('{"a":{"v":1,"V":9}}\n', "groupby --sum a.v").split()[1], "1")
+        self.write("a", '{"v":1,"V":10}\n')
+        self.write("b", '{"v":2}\n')
+        self.assertEqual(self.job("groupby --sum v,V --input a b --output -").split()[1], "3,10")
+
+    def test_a_total_above_footnotes(self):
+        for notes in ("* provisional,\n", "\nSource: census 2020,\r\nAll in euros,see above", "Source: census\n"):
+            with self.subTest(notes):
+                content = "k,v\na,1\nb,2\nTotal,3\n" + notes
+                self.refuses(content, "groupby --sum v", "line 4", "--totals")
+                self.assertEqual(self.on(content, "groupby --count --sum v --totals skip"), "count,sum_v\n2,3\n")
+        self.refuses("n,k,v\n" + "x,a,1\n" * 999 + ",Total,999\nDraft,,\n", "groupby --sum v", "--totals")
+        self.assertEqual(self.total("k,v\na,1\nTotal,3\nb,2\n"), "6")
+
+    def test_a_split_between_total_and_footnote(self):
+        rows = "k,v\n" + ("a" * 1021 + ",1\n") * 1023 + "Total,1023\n"
+        self.refuses(rows + ("* note" * 100 + ",\n") * 4, "groupby --sum v --split 1", "--totals")
+
+    def test_amounts(self):
+        for content, result in (
+            ('k,v\na,$1250.50\nb,(45.00)\nc,-$5\nd,$-1\ne,"($1,000)"\nf,$ (2)\ng,3\n', "200.50"),
+            ("k;v\na;12,50 €\nb;-1.200\u00a0€\n".encode("cp1252"), "-1187.50"),
+            ("k;v\na;R$ 1,5\n", "1.5"),
+            ("k,v\n" + ("a" * 100 + ",1\n") * 4000 + "b,£2\n", "4002"),
+        ):
+            self.assertEqual(self.total(content), result)
+        for cell in ("(-5)", "-$-5", "$5€", "$5M", "(5", "1$2"):
+            self.refuses(f"k,v\na,{cell}\n", "groupby --sum v", "not a number")
+        self.refuses("k,v\na,€1.200\n", "groupby --sum v", "--decimal")
+        self.assertEqual(self.on("k,v\na,$9\nb,$10\n", "topk --order v --count 1"), "k,v\nb,$10\n")
+
+    def test_currencies_do_not_mix(self):
+        self.write("a", "k,v\na,$1\n")
+        self.write("b", "k,v\nb,2 €\nc,(3)\n")
+        self.fails("groupby --sum v --input a b --output -", "b line 2", "another currency")
+        self.assertEqual(self.job("sort --by k --input a b --output -"), "k,v\na,$1\nb,2 €\nc,(3)\n")

@@ -32,10 +32,12 @@ enum CellText {
     (BigDecimal(cell) ?? BigDecimal(cell, mark: .comma)) != nil
   }
 
+  static func isNumberOrAmount(_ cell: [UInt8]) -> Bool { isNumber(cell) || Amount(cell) != nil }
+
   /// A number, perhaps with a currency sign or a unit.
   static func isQuantity(_ cell: [UInt8]) -> Bool {
     let words = cell.text.filter { !$0.isCurrencySymbol && $0 != "%" }.split(separator: " ")
-    return isNumber(cell) || (1...2).contains(words.count) && isNumber(Array(words[0].utf8))
+    return isNumberOrAmount(cell) || (1...2).contains(words.count) && isNumber(Array(words[0].utf8))
   }
 }
 

@@ -71,6 +71,8 @@ struct ColumnProfile: Codable, Hashable, Sendable {
   /// The marks of cells such as 1.200 and 1,200, and whether the former lack a default reading.
   var ambiguous: Evidence = []
   var lacksDefault = false
+  /// The currency of the first `Amount` that has one.
+  var currency: String?
 
   // Dates.
   var hasTime = false

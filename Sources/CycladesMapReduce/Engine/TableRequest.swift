@@ -25,6 +25,8 @@ struct TableRequest: Codable, Hashable, Sendable {
   var extraColumns: [String] = []
   /// The keys of the `key=value` folders of all files.
   var folderColumns: [String] = []
+  /// The names that the header of the first file has more than once.
+  var repeatedNames: [String] = []
   /// The user's types by the names of the columns, and the keys of `options.types` that these had.
   var types: [String: TableOptions.ColumnType] = [:]
   var typeKeys: [String] = []

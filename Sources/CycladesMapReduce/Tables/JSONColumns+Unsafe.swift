@@ -13,6 +13,10 @@ internal import CCycladesRows
   private var paths: [(key: Int, names: [(cell: Int, name: String)])] = []
   /// Called with the keys that differ from the previous object's, and whether they are known.
   private let notice: (String, Bool) throws -> Void
+  /// The keys that the job reads, as it spells them.
+  private var spellings: [Int: String] = [:]
+  /// Whether the job may need a key that another spelling displaces.
+  private var needs: (String) -> Bool = { _ in false }
   private let survey: TableSurvey?
   private let prefix: String
   private let members = UnsafeMutablePointer<cyc_cell>.allocate(capacity: 2 * TableLimit.fields)
@@ -30,6 +34,10 @@ internal import CCycladesRows
         throw request.unexpected(name, in: "the object")
       }
     }
+    let words = request.terms.joined().flatMap {
+      [$0.text[...]] + $0.text.split(whereSeparator: " .,:()*/+-".contains)
+    }
+    needs = { request.extra == .all || words.contains($0[...]) }
   }
 
   private init(
@@ -38,9 +46,17 @@ internal import CCycladesRows
     notice: @escaping (String, Bool) throws -> Void
   ) {
     var keys = known
+    var spellings: [Int: String] = [:]
+    let names = Set(wanted.map(\.name))
     func index(of name: String) -> Int {
-      if keys.index(of: name) == nil { keys.append(name) }
-      return keys.index(of: name) ?? 0
+      // A table with both `id` and `ID` keeps them apart in a file that begins with only one.
+      let match = keys.index(of: name).map { keys.all[$0] }
+      if match.map({ $0 != name && names.contains($0) && names.contains(name) }) ?? true {
+        keys.append(name)
+      }
+      let index = keys.index(of: name) ?? 0
+      spellings[index] = name
+      return index
     }
     var below: [Int: [(cell: Int, name: String)]] = [:]
     for (cell, name) in wanted {
@@ -55,6 +71,7 @@ internal import CCycladesRows
           (cell, String(name[dot...].dropFirst())))
       }
     }
+    self.spellings = spellings
     paths = below.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
     (self.keys, self.prefix, self.survey, self.notice) = (keys, prefix, survey, notice)
     unsafe values = .allocate(capacity: keys.all.count)
@@ -82,9 +99,15 @@ internal import CCycladesRows
       throw MapReduceError(.job, "the object has more than \(TableLimit.fields) keys")
     }
     unsafe values.initialize(repeating: cyc_cell(bytes: text, length: 0, flags: CYC_CELL_JSON))
+    var contested: [Int] = []
     for index in 0..<count {
-      if let column = try column(ofMember: index) { unsafe values[column] = members[2 * index + 1] }
+      guard let column = try column(ofMember: index) else { continue }
+      if unsafe values[column].bytes != text, !contested.contains(column) {
+        contested.append(column)
+      }
+      unsafe values[column] = members[2 * index + 1]
     }
+    for column in contested { try chooseMember(for: column, among: count) }
     var flags: UInt32 = 0
     for (cell, key) in places where unsafe prefix.isEmpty || cells[cell].length == 0 {
       unsafe cells[cell] = values[key]
@@ -101,6 +124,23 @@ internal import CCycladesRows
       flags |= try unsafe child(at: key, names).select(value.bytes, value.length, into: cells)
     }
     return flags
+  }
+
+  /// Of keys such as `id` and `ID` in one object, takes the one that is spelled as the column is.
+  private func chooseMember(for column: Int, among count: Int) throws {
+    guard let spelling = spellings[column] else { return }
+    let rivals = (0..<count).filter { recent[$0].column == column }
+    let names = rivals.map { unsafe members[2 * $0].copied(nil).text }
+    guard let other = names.first(where: { $0 != names[0] }) else { return }
+    guard let exact = names.lastIndex(of: spelling),
+      !names.contains(where: { $0 != spelling && needs($0) })
+    else {
+      throw MapReduceError(
+        .input,
+        "the object has both \((prefix + names[0]).utf8.excerpt()) and "
+          + "\((prefix + other).utf8.excerpt()), which other rows treat as one column; rename one")
+    }
+    unsafe values[column] = members[2 * rivals[exact] + 1]
   }
 
   private func child(at key: Int, _ names: [(cell: Int, name: String)]) -> JSONColumns {

@@ -210,7 +210,7 @@ struct LayoutDetector {
     // A name that no row has is reported with the columns of the likeliest header.
     let expected: Bool? =
       options.hasHeader ?? (wanted.isEmpty && request.extra != .own ? nil : true)
-    let isAllText = !reading.rows[candidate].cells.contains(where: CellText.isNumber)
+    let isAllText = !reading.rows[candidate].cells.contains(where: CellText.isNumberOrAmount)
     let fallback: Bool? =
       request.hasNames ?? (isPart || request.extra == .numeric && isAllText ? true : nil)
     guard let isHeader = expected ?? looks ?? fallback else {

@@ -15,6 +15,12 @@ internal import CCycladesRows
   /// The names of the columns if a row of them is surely a header, and those with `totals`.
   private let names: WordSet
   private let labels: WordSet
+  /// Where the footnotes below a total begin in the current window.
+  private var footnotes: UnsafePointer<UInt8>?
+
+  /// The most that a total and its footnotes take up.
+  static let footerBytes = 8192
+  private static let footerLines = 20
 
   private static let totals = [
     "total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt", "gesamtergebnis",
@@ -78,6 +84,7 @@ internal import CCycladesRows
     let quotes = unsafe text[0] == .quote ? 1 : 0
     if unsafe isLast || labels.mayContain(count: Int(ends[0]) - 2 * quotes, first: text[quotes]),
       try unsafe isHeader(text, shape) || isTotal(text, shape, isLast: isLast)
+        || isLast && skipsFootnote(text, shape)
     {
       return false
     }
@@ -116,6 +123,86 @@ internal import CCycladesRows
 
   // MARK: Rows that are not data
 
+  /// The end of a window's last row, apart from blank rows and the footnotes below a total. Call it
+  /// before the window's rows are scanned.
+  func contentEnd(_ window: UnsafePointer<UInt8>, _ byteCount: Int) -> Int {
+    func trimmed(_ offset: Int) -> Int {
+      var end = offset
+      while end > 0, unsafe isBlank(window + end - 1, 1) { end -= 1 }
+      return end
+    }
+    let last = trimmed(byteCount)
+    unsafe footnotes = nil
+    guard json == nil, columnCount > 1, row.options.totals != .keep else { return last }
+    let limit = max(0, last - Self.footerBytes)
+    var end = last
+    var below: [Range<Int>] = []
+    func cells(_ line: Range<Int>) -> [[UInt8]] {
+      let text = unsafe window + line.lowerBound
+      return unsafe copiedCells(text, scan(text, line.count))
+    }
+    while end > limit, below.count < Self.footerLines {
+      var start = end
+      while start > limit,
+        unsafe window[start - 1] != .lineFeed && window[start - 1] != .carriageReturn
+      { start -= 1 }
+      if start == limit, limit > 0 { break }
+      if Self.isFooter(cells(start..<end), above: below.map(cells)) {
+        unsafe footnotes = window + end
+        return end
+      }
+      below.append(start..<end)
+      end = trimmed(start)
+    }
+    return last
+  }
+
+  /// Whether a row is labelled as a total, and no row below has a quantity where it has one.
+  private static func isFooter(_ cells: [[UInt8]], above rows: @autoclosure () -> [[[UInt8]]])
+    -> Bool
+  {
+    guard let label = cells.first(where: { !$0.isEmpty }).map(label), beginsAsTotal(label) else {
+      return false
+    }
+    let summed = cells.indices.filter { CellText.isQuantity(cells[$0]) }
+    return !summed.isEmpty
+      && rows().allSatisfy { note in
+        !summed.contains { $0 < note.count && CellText.isQuantity(note[$0]) }
+          && (totals.contains(label) || isProse(note))
+      }
+  }
+
+  private static func label(_ cell: [UInt8]) -> String {
+    ColumnNames.fold(cell.prefix { !":*".utf8.contains($0) }.text)
+  }
+
+  private static func beginsAsTotal(_ label: String) -> Bool {
+    totals.contains(String(label.prefix { $0 != " " })) || (label + " ").hasPrefix("grand total ")
+  }
+
+  /// Whether a row begins as a note does, and not as a key whose values are missing.
+  private static func isProse(_ cells: [[UInt8]]) -> Bool {
+    guard let text = cells.first(where: { !$0.isEmpty })?.text else { return false }
+    return text.prefix(1).contains(where: "*#([†¹".contains)
+      || text.contains(where: \.isLetter)
+        && ((text + " ").contains(": ") || text.split(separator: " ").count > 2)
+  }
+
+  private func skipsFootnote(_ text: UnsafePointer<UInt8>, _ shape: cyc_row) -> Bool {
+    guard row.options.totals == .skip, let start = unsafe footnotes, unsafe text >= start,
+      !shape.is_open
+    else { return false }
+    let skips = unsafe Self.isProse(copiedCells(text, shape))
+    row.warn(
+      "the row \(unsafe excerpt(text, shape)) below the total is "
+        + (skips ? "skipped as a footnote" : "read as data"), about: skips ? 1 : 0)
+    return skips
+  }
+
+  private func copiedCells(_ text: UnsafePointer<UInt8>, _ shape: cyc_row) -> [[UInt8]] {
+    (0..<min(Int(shape.fields), columnCount)).map { unsafe cell($0, text).copied(dialect) }
+  }
+
   /// Whether the row is the header with other quotes or letter case.
   private func isHeader(_ text: UnsafePointer<UInt8>, _ shape: cyc_row) throws -> Bool {
     guard columnCount > 1, shape.fields >= columnCount,
@@ -138,14 +225,11 @@ internal import CCycladesRows
     guard unsafe isLast || index(0, text, in: labels) ?? .max < Self.totals.count,
       row.options.totals != .keep, row.options.totals != nil || !OutputLayout.isPart(row.file)
     else { return false }
-    let cells = (0..<min(Int(shape.fields), columnCount)).map {
-      unsafe cell($0, text).copied(dialect)
-    }
-    .filter { !row.missing.contains($0) }
+    let cells = unsafe copiedCells(text, shape).filter { !row.missing.contains($0) }
     guard cells.count > 1 else { return false }
-    let label = ColumnNames.fold(cells[0].prefix { $0 != UInt8(ascii: ":") }.text)
+    let label = Self.label(cells[0])
     let skips = row.options.totals == .skip
-    if skips, isLast, Self.totals.contains(where: { (label + " ").hasPrefix($0 + " ") }) {
+    if skips, isLast, Self.beginsAsTotal(label) {
       return true
     }
     guard Self.totals.contains(label), cells.contains(where: CellText.isQuantity),
@@ -157,7 +241,11 @@ internal import CCycladesRows
     let message =
       "\(unsafe excerpt(text, shape)) looks like a total; choose with --totals skip or --totals keep"
     // A label that recurs may be a category.
-    let above = row.layout.rows.dropLast()
+    let sample = row.layout.rows
+    let own = sample.suffix(isLast ? Self.footerLines : 0).lastIndex {
+      $0.filter { !row.missing.contains($0) } == cells
+    }
+    let above = own.map { sample[..<$0] } ?? sample.dropLast()
     if isLast, !above.isEmpty, !above.contains(where: { $0.contains(cells[0]) }) {
       throw MapReduceError(.input, "the last row \(message)")
     }

@@ -81,7 +81,8 @@ struct TableLayout {
 
   /// The decimal mark that a column's first rows prove.
   func decimalMark(of column: Int) -> TableOptions.DecimalMark? {
-    for cell in cells(of: column) where cell.contains(.point) || cell.contains(.comma) {
+    for cell in cells(of: column).lazy.map(Amount.stripped)
+    where cell.contains(.point) || cell.contains(.comma) {
       switch (BigDecimal(cell) != nil, BigDecimal(cell, mark: .comma) != nil) {
       case (true, false): return .point
       case (false, true): return .comma
@@ -94,7 +95,7 @@ struct TableLayout {
 
   /// Beside 950, "1,200" has no decimals: a format that pads one number pads all.
   func suggestsThousands(in column: Int) -> Bool {
-    let cells = cells(of: column)
+    let cells = cells(of: column).map(Amount.stripped)
     return cells.contains { (2...3).contains($0.count) && $0.allSatisfy(\.isDigit) }
       && cells.contains { $0.contains(.comma) && $0.last == .zeroDigit }
   }

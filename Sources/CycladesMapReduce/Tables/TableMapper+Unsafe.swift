@@ -77,8 +77,10 @@ extension RowMapper {
         path: member.name, offset: start,
         line: start == row.layout.dataStart ? row.layout.dataLine : nil)
     let isLast = try fill(member, position.offset..<end, members.segment)
+    // The next split may have only footnotes. A total found here is confirmed without splitting.
+    let footer = row.options.totals == nil ? RowParser.footerBytes : 0
     let used = try mapWindow(
-      parser, &position, isLast: isLast, endsFile: end >= members.segment.fileByteCount)
+      parser, &position, isLast: isLast, endsFile: end >= members.segment.fileByteCount - footer)
     try mapper.flush(isLast: false)
     self.position = position
     if isLast { closeMember() } else { try keep(after: used, position) }
@@ -210,8 +212,7 @@ extension RowMapper {
     let row = parser.row
     // In a job's output, a row of separators is a row of missing values.
     let keepsEmpty = row.layout.names.all.count > 1 && OutputLayout.isPart(row.file)
-    var contentEnd = filled
-    while contentEnd > 0, unsafe parser.isBlank(window + contentEnd - 1, 1) { contentEnd -= 1 }
+    let contentEnd = unsafe parser.contentEnd(window, filled)
     var pairs = PairWriter(work)
     var (offset, lines, records) = (0, 0, 0)
     func place() -> InputPosition {

@@ -47,7 +47,9 @@ struct TableReading {
   }
 
   var hasCommasOnlyInNumbers: Bool {
-    data.allSatisfy { $0.cells.allSatisfy { !$0.contains(.comma) || CellText.isNumber($0) } }
+    data.allSatisfy {
+      $0.cells.allSatisfy { !$0.contains(.comma) || CellText.isNumberOrAmount($0) }
+    }
   }
 
   /// Whether the rows above, back to a blank one, are comments or have fewer cells.
@@ -87,8 +89,8 @@ struct TableReading {
     let numbers = cells.filter(CellText.isNumber)
     let namesNumbers = cells.indices.contains { column in
       let values = below.compactMap { $0.dropFirst(column).first }.filter { !missing.contains($0) }
-      return !missing.contains(cells[column]) && !CellText.isNumber(cells[column])
-        && values.count(where: CellText.isNumber) * 2 > values.count
+      return !missing.contains(cells[column]) && !CellText.isNumberOrAmount(cells[column])
+        && values.count(where: CellText.isNumberOrAmount) * 2 > values.count
     }
     let recurs = cells.indices.contains { column in
       !cells[column].isEmpty
@@ -103,6 +105,32 @@ struct TableReading {
       !numbers.isEmpty && integers.count { (1900...2100).contains($0) } == numbers.count
     let areIndexes = hints.isEmpty && integers.count > 1 && integers == Array(numbers.indices)
     if (areYears || areIndexes) && !recurs { return nil }
-    return !numbers.isEmpty || recurs ? false : nil
+    guard numbers.isEmpty else { return false }
+    return recurs && !(hints.isEmpty && Self.mayBeNames(cells, above: below)) ? false : nil
+  }
+
+  private static let commonNames: Set<Substring> = [
+    "category", "city", "code", "country", "date", "description", "field", "id", "key", "kind",
+    "label", "language", "name", "status", "tag", "text", "title", "type", "value", "word",
+  ]
+
+  /// Whether a row of text may be a header although a cell recurs in its column, as `id` does among
+  /// language codes.
+  private static func mayBeNames(_ cells: [[UInt8]], above rows: [[[UInt8]]]) -> Bool {
+    guard Set(cells).count == cells.count, !cells.contains(where: { $0.first?.isDigit == true })
+    else { return false }
+    func style(_ cell: [UInt8]) -> [Bool] {
+      [cell[0].isUppercase, cell.contains(where: \.isDigit)]
+    }
+    var repeats = 0
+    for (column, cell) in cells.enumerated() where !cell.isEmpty {
+      let values = rows.compactMap { $0.dropFirst(column).first }.filter { !$0.isEmpty }
+      let lastWord = ColumnNames.fold(cell.text).split(separator: "_").last ?? ""
+      let standsOut = values.count > 1 && !values.contains { style($0) == style(cell) }
+      if standsOut || commonNames.contains(lastWord) { return true }
+      repeats += values.count { $0 == cell }
+    }
+    // One match among many cells may be chance.
+    return repeats == 1 && rows.count * cells.count > 8
   }
 }

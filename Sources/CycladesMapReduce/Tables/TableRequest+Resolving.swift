@@ -88,6 +88,7 @@ extension TableRequest {
     add(folderColumns)
     try request.bindTerms(layout, of: file)
     request.hasNames = layout.hasNames
+    request.repeatedNames = layout.names.repeated.sorted()
     request.isParquet =
       layout.stored != nil
       && input.files.allSatisfy { $0.path == file || $0.path.hasSuffix(".parquet") }

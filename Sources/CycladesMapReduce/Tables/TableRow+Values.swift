@@ -5,7 +5,20 @@ extension TableRow {
   /// The cell as a number, or nil if it is missing. `advice` ends the error for other text.
   func number(_ index: Int, advice: String = "") throws -> BigDecimal? {
     if isMissing(index) { return nil }
-    let (text, rules) = (self[index].copied(), rules(index))
+    let cell = self[index].copied()
+    let rules = rules(index)
+    let amount = Amount(cell)
+    let text = amount?.number ?? cell
+    if let currency = amount?.currency, currency != rules.profile.currency {
+      // All tasks compare with the survey's currency, so that files and splits cannot differ.
+      guard let other = rules.profile.currency else {
+        throw fault(index, "has a currency that the first rows lack", request.profile.doubt)
+      }
+      throw fault(
+        index,
+        "is in another currency than the column's \(other); give the currency its own column",
+        .input)
+    }
     let mark = isLiteral(index) ? .point : rules.mark
     let (point, comma) = (BigDecimal(text), BigDecimal(text, mark: .comma))
     // Other rows or files may have been read by the assumption that this comma overturns.
@@ -18,7 +31,8 @@ extension TableRow {
     if let point, let comma, point != comma {
       let isKnown =
         text.contains(.point)
-        ? mark.map { $0 == .point || !rules.refusesGroups } ?? !lacksDefaultMark(index)
+        ? mark.map { $0 == .point || !rules.refusesGroups }
+          ?? (amount?.currency == nil && !lacksDefaultMark(index))
         : mark != nil || rules.assumesThousands
       guard isKnown else {
         throw fault(

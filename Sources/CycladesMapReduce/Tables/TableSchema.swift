@@ -22,6 +22,13 @@ extension TableRequest {
         throw layout.noColumn(name, in: file)
       }
       guard layout.stored?[index].isReadable != false else { throw layout.noColumn(name, in: file) }
+      // A name that the first file repeats too was chosen by its number, or with all columns.
+      if layout.names.repeated.contains(layout.names.all[index]), !repeatedNames.contains(name),
+        extra != .own || properties != nil
+      {
+        throw MapReduceError(
+          .input, "input '\(file)' has several columns \(name.utf8.excerpt()); rename all but one")
+      }
       return index
     }
   }

@@ -1,4 +1,5 @@
 internal import CCycladesRows
+internal import CycladesReplication
 
 /// Reads a table in the driver, to find out what its columns are.
 final class TableSurvey: RowMapper {
@@ -128,7 +129,23 @@ extension ColumnProfile {
     return true
   }
 
+  /// Amounts do not count as `numbers`: they stay text until a job asks for their value.
+  private mutating func add(_ amount: Amount) {
+    let point = BigDecimal(amount.number)
+    let comma = BigDecimal(amount.number, mark: .comma)
+    currency = currency ?? amount.currency
+    evidence.formUnion(comma == nil ? .point : point == nil ? .comma : [])
+    if let mark = amount.number.rawSpan.ambiguousMark {
+      ambiguous.formUnion(mark == .point ? .point : .comma)
+      wholeDigits = max(wholeDigits, 6)
+    } else if let number = point ?? comma {
+      wholeDigits = max(wholeDigits, number.digits.count - number.scale)
+      scale = max(scale, number.scale)
+    }
+  }
+
   private mutating func addOtherNumber(_ row: TableRow, _ index: Int) {
+    if Amount.mayBe(row[index]), let amount = Amount(row[index].copied()) { return add(amount) }
     guard row[index].allSatisfy({ $0 < 0x3A || $0 > 127 || $0 | 0x20 == UInt8(ascii: "e") }) else {
       return
     }
