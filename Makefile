@@ -392,7 +392,7 @@ jobs: tools build ## Test `cyclades mapreduce` on archives, tables and streaming
 tables: build parquet ## Test SEEDS random tables in all formats, and Parquet against pyarrow, DuckDB and Spark.
 	@.ci/setup engines "$(TOOLS)/engines"
 	CYCLADES=.build/release/cyclades TABLE_SEEDS=$(SEEDS) TABLE_FORMATS="csv tsv jsonl parquet" PYTHONPATH=Tests/Jobs \
-	  "$(TOOLS)/engines/python/bin/python3" -m unittest parquet_files test_random_tables
+	  "$(TOOLS)/engines/python/bin/python3" -m unittest parquet_files test_random_tables typed_tables
 
 .PHONY: engines
 engines: build parquet ## Run jobs on real Slurm, Spark, Kubernetes and S3 servers, in namespaces; needs root.
@@ -558,11 +558,11 @@ built-ladder: setup
 	  $(if $(filter .build/ladder,$(LADDER_BUILD)),--disable-default-traits) $(BUILD_FLAGS)
 
 .PHONY: bench
-ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover paxos propose ring transport mapreduce),)
+ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover paxos propose ring transport mapreduce tables),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport or mapreduce.
+bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport, mapreduce or tables.
 	@.ci/setup etcd postgresql duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif
@@ -647,6 +647,11 @@ bench-transport: setup ## Measure the transport beside raw C and SwiftNIO, all i
 	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
 	  --product bench-transport
 	.build/benchmarks/release/bench-transport $(ARGS)
+
+.PHONY: bench-tables
+bench-tables: build parquet ## Measure sixteen jobs on Parquet and CSV beside DuckDB and Polars; ARGS=--help.
+	@.ci/setup duckdb "$(TOOLS)/bench"
+	@$(BENCH_PYTHON) "$(TOOLS)/bench/bin/python3" Benchmarks/suite/tables_part.py $(ARGS)
 
 .PHONY: bench-mapreduce
 bench-mapreduce: build ## Measure MapReduce beside DuckDB, Polars, Spark, GNU sort and C; ARGS="--only sort --json".

@@ -14,12 +14,12 @@ from pathlib import Path
 import backup_part
 import ladder_part
 import library_parts
-import parquet_part
 import report
 import scaling_part
 import store_parts
 import swift_parts
 import tables
+import tables_part
 from command import positive, run_main
 from figures import RATIO, Figure, Run, distinct, read_run
 from loads import LOADS
@@ -51,11 +51,13 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
         library_parts.mapreduce,
         "Two threads each, on 370 MB of English and TPC-H's lineitem; equal outputs.",
     ),
-    "parquet": (parquet_part.measure, "groupby on TPC-H's lineitem with two threads; equal outputs."),
+    "tables": (tables_part.measure, "Sixteen jobs on 3 million rows, from file to file with two threads; equal results."),
     "typed": (swift_parts.typed_jobs, "A job with @FastCodable beside the built-in one, on TPC-H's lineitem as CSV."),
 }
 # Earlier names of parts.
-ALIASES = {"propose": "ladder", "actors": "ladder"}
+ALIASES = {"propose": "ladder", "actors": "ladder", "parquet": "tables"}
+# The parts that print a table for the manual.
+MARKDOWN = {ladder_part.PART: ladder_part.markdown, tables_part.PART: tables_part.markdown}
 
 
 def matching_rungs(pattern: str) -> list[str]:
@@ -92,7 +94,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=positive(float), default=0.4, help="average length of a turn (%(default)s)")
     parser.add_argument("--restart-keys", type=positive(int), default=10_000_000, metavar="COUNT", help="(%(default)s)")
     parser.add_argument("--commands", type=positive(int), help="about how many commands a turn of the ladder has")
-    parser.add_argument("--baseline", type=Path, metavar="PATH", help="another cyclades, for the part parquet")
+    parser.add_argument("--baseline", type=Path, metavar="PATH", help="another cyclades, for the part tables")
     parser.add_argument("--baseline-client", type=Path, metavar="PATH", help="a store-client of another build")
     parser.add_argument("--compare", type=Path, metavar="OLD.json", help="show what changed since an earlier run")
     parser.add_argument(
@@ -147,7 +149,7 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            judged = (store_parts, scaling_part, swift_parts, ladder_part, parquet_part, backup_part)
+            judged = (store_parts, scaling_part, swift_parts, ladder_part, tables_part, backup_part)
             run.targets = [one for part in judged for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())
@@ -165,15 +167,15 @@ def main() -> None:
     if ratios := tables.by_metric(run, "store").get(RATIO):
         title = f"Throughput relative to one durable {run.context['peer']}"
         (options.output / "store.svg").write_text(report.plot(ratios, title), encoding="utf-8")
-    if ladder_part.PART in options.only:
-        (options.output / "ladder.md").write_text(ladder_part.markdown(run.figures), encoding="utf-8")
+    for part in MARKDOWN.keys() & options.only:
+        (options.output / f"{part}.md").write_text(MARKDOWN[part](run.figures), encoding="utf-8")
     if options.json:
         print(run.json())
     else:
         for part in distinct(options.only):
             print(f"== {part}: {methods[part]}\n")
-            if part == ladder_part.PART:
-                print(ladder_part.markdown(run.figures))
+            if part in MARKDOWN:
+                print(MARKDOWN[part](run.figures))
                 continue
             for figures in tables.by_metric(run, part).values():
                 print(tables.text(tables.of_figures(figures)))
