@@ -5,17 +5,77 @@
 
 #include "CCycladesShuffle.h"
 
-#define PLACE_BITS 48
-#define PLACE_MASK ((1ULL << PLACE_BITS) - 1)
+// A ref's `where`:  | partition 16 | length hint 6 | place in the owner 42 |
+//
+// The hint is the key's length + 1, or 0 for unknown. With it, the sort can tell that keys are
+// equal without fetching them.
+#define PLACE_BITS 48 // with the hint
+#define HINT_SHIFT 42
+#define HINT_MASK 63u
+#define PLACE_MASK ((1ULL << HINT_SHIFT) - 1)
 
-static inline uint64_t key_prefix(const uint8_t *key, uint32_t length) {
-  uint64_t prefix = 0;
-  memcpy(&prefix, key, length < 8 ? length : 8);
-#if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
-  prefix = __builtin_bswap64(prefix);
-#endif
-  return prefix;
+static inline uint64_t length_hint(uint32_t length) {
+  return (uint64_t)(length < HINT_MASK ? length + 1 : 0) << HINT_SHIFT;
 }
+
+// UINT32_MAX if unknown.
+static inline uint32_t hinted_length(uint64_t where) {
+  return (uint32_t)(where >> HINT_SHIFT & HINT_MASK) - 1;
+}
+
+static inline uint64_t load_big_endian(const uint8_t *bytes) {
+  uint64_t word;
+  memcpy(&word, bytes, 8);
+#if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+  word = __builtin_bswap64(word);
+#endif
+  return word;
+}
+
+// 16 bytes, of which the first `count` are all ones.
+static inline const uint8_t *byte_mask(uint32_t count) {
+  static const uint64_t ones[4] = {UINT64_MAX, UINT64_MAX};
+  return (const uint8_t *)ones + 16 - count;
+}
+
+// Reads 8 bytes, whatever the length.
+static inline uint64_t key_prefix(const uint8_t *key, uint32_t length) {
+  return load_big_endian(key) & load_big_endian(byte_mask(length < 8 ? length : 8));
+}
+
+// A key's first 15 bytes, zero padded, and then its length up to LONG_KEY. Heads compare as their
+// keys do, except that different long keys may have the same head.
+typedef unsigned __int128 key_head;
+#define LONG_KEY 16
+
+static inline int is_long(key_head head) { return (uint8_t)head == LONG_KEY; }
+
+// Reads 16 bytes, whatever the length.
+static inline key_head head_of(const uint8_t *key, uint32_t length) {
+  uint32_t kept = length < LONG_KEY ? length : LONG_KEY;
+  uint64_t high = load_big_endian(key) & load_big_endian(byte_mask(kept));
+  uint64_t low = load_big_endian(key + 8) & load_big_endian(byte_mask(kept) + 8);
+  return (key_head)high << 64 | (low & ~0xffULL) | kept;
+}
+
+static inline key_head head_without_slack(const uint8_t *key, uint32_t length) {
+  uint8_t padded[LONG_KEY] = {0};
+  if (length > 0) memcpy(padded, key, length < LONG_KEY ? length : LONG_KEY);
+  return head_of(padded, length);
+}
+
+// All ones or zero, to select without a branch where the outcome is random. The empty assembly
+// keeps the compiler from making a branch of it again.
+static inline uint64_t mask_if(int condition) {
+  uint64_t mask = -(uint64_t)condition;
+  __asm__("" : "+r"(mask));
+  return mask;
+}
+
+// `cyc_shuffle_partition` for a batch of keys.
+void cyc_shuffle_partition_batch(
+  const cyc_shuffle_partitioner *how, const uint8_t *const *keys, const uint32_t *lengths,
+  uint32_t count, uint32_t *partitions);
 
 // Unsigned LEB128, at most five bytes for 32 bits.
 static inline size_t varint_size(uint32_t value) {

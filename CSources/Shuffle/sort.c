@@ -1,18 +1,20 @@
 // Sorting refs by key: radix passes over 8-byte digits, comparisons for the rest.
 //
 // A ref carries the first 8 bytes of its key as a big-endian number, so most comparisons of real
-// keys never touch the key. More than 128 refs are dealt out by the bytes of that number, least
-// significant first, skipping bytes that are equal in all. Runs of equal numbers then fetch the
-// next 8 bytes of their keys and start again; a run of keys that end inside the digit is ordered
-// by length, since zero padding made "a" and "a\0" look alike. Small runs, and runs that are equal
-// for 256 bytes and more (hostile or very long keys), go to a merge sort with memcmp. Every step
-// is stable.
+// keys never touch the key. A radix sort orders these numbers by the bits in which they
+// differ. Runs of equal numbers then fetch the next 8 bytes of their keys and start again; a run of
+// keys that end inside the digit is ordered by length, since zero padding made "a" and "a\0" look
+// alike. Tiny runs, and runs that are equal for 256 bytes and more (hostile or very long keys), go
+// to a comparison sort. Every step is stable.
 #include <assert.h>
 
 #include "order.h"
 
-#define SMALL 128
+#define RADIX_BITS 12
+#define PASSES 8
+#define SMALL 24 // runs up to this size are left to insertion sort
 #define TINY 4
+#define TIES 16
 #define DEEPEST 256
 #define FAR 24 // refs before its turn, a key is asked for
 #define NEAR 8 // and asked for again
@@ -73,26 +75,72 @@ static void merge_sort(
   if (from != refs) memcpy(refs, from, count * sizeof *refs);
 }
 
-static void radix_sort(cyc_shuffle_ref *refs, cyc_shuffle_ref *scratch, size_t count) {
-  size_t places[8][256] = {0};
+static inline void insertion_sort_digits(cyc_shuffle_ref *refs, size_t count) {
+  for (size_t i = 1; i < count; i++) {
+    cyc_shuffle_ref moving = refs[i];
+    size_t at = i;
+    for (; at > 0 && moving.prefix < refs[at - 1].prefix; at--) refs[at] = refs[at - 1];
+    refs[at] = moving;
+  }
+}
+
+// Orders by `digit >> shift & mask`. Out of line, so that recursion does not stack its counters.
+__attribute__((noinline)) static void counting_sort(
+  const cyc_shuffle_ref *from, cyc_shuffle_ref *to, size_t count, int shift, size_t mask) {
+  size_t places[1 << RADIX_BITS];
+  memset(places, 0, (mask + 1) * sizeof *places);
+  for (size_t i = 0; i < count; i++) places[from[i].prefix >> shift & mask]++;
+  for (size_t value = 0, sum = 0; value <= mask; value++) {
+    size_t here = places[value];
+    places[value] = sum;
+    sum += here;
+  }
   for (size_t i = 0; i < count; i++) {
-    for (int byte = 0; byte < 8; byte++) places[byte][refs[i].prefix >> (byte * 8) & 0xff]++;
+    cyc_shuffle_ref *place = to + places[from[i].prefix >> shift & mask]++;
+    __builtin_prefetch(place + 4, 1);
+    *place = from[i];
+  }
+}
+
+// LSD passes over just enough of the highest varying bits to tell most refs apart. Refs that agree
+// in those bits are sorted again.
+static void sort_digits(cyc_shuffle_ref *refs, cyc_shuffle_ref *scratch, size_t count) {
+  if (count <= SMALL) {
+    insertion_sort_digits(refs, count);
+    return;
+  }
+  uint64_t varying = 0, masks[PASSES];
+  for (size_t i = 1; i < count; i++) varying |= refs[i].prefix ^ refs[0].prefix;
+  int magnitude = 64 - __builtin_clzll(count), shifts[PASSES], passes = 0;
+  int width = magnitude < RADIX_BITS ? magnitude : RADIX_BITS;
+  for (int bits = 0; varying != 0 && bits < magnitude + 4 && passes < PASSES; passes++) {
+    int top = 64 - __builtin_clzll(varying), shift = top > width ? top - width : 0;
+    shift += __builtin_ctzll(varying >> shift);
+    shifts[passes] = shift;
+    masks[passes] = varying >> shift;
+    bits += __builtin_popcountll(masks[passes]);
+    varying &= (1ULL << shift) - 1;
   }
   cyc_shuffle_ref *from = refs, *to = scratch;
-  for (int byte = 0; byte < 8; byte++) {
-    size_t *place = places[byte], sum = 0;
-    if (place[from[0].prefix >> (byte * 8) & 0xff] == count) continue;
-    for (int value = 0; value < 256; value++) {
-      size_t here = place[value];
-      place[value] = sum;
-      sum += here;
-    }
-    for (size_t i = 0; i < count; i++) to[place[from[i].prefix >> (byte * 8) & 0xff]++] = from[i];
+  for (int pass = passes; pass-- > 0;) {
+    counting_sort(from, to, count, shifts[pass], masks[pass]);
     cyc_shuffle_ref *swap = from;
     from = to;
     to = swap;
   }
   if (from != refs) memcpy(refs, from, count * sizeof *refs);
+  for (size_t start = 0, end; varying != 0 && start < count; start = end) {
+    end = start + 1;
+    while (end < count && (refs[end].prefix ^ refs[start].prefix) <= varying) end++;
+    if (end - start > 1) sort_digits(refs + start, scratch, end - start);
+  }
+}
+
+// The digit at `depth`, for 8 <= depth <= key.length. Reads nothing past the key.
+static inline uint64_t digit_at(cyc_shuffle_key key, uint32_t depth) {
+  uint32_t missing = key.length - depth < 8 ? 8 - (key.length - depth) : 0;
+  // Two shifts, because one by 64 is undefined.
+  return load_big_endian(key.bytes + depth - missing) << 4 * missing << 4 * missing;
 }
 
 // The refs have equal digits at o->depth. Puts keys that end inside the digit first, by length;
@@ -106,8 +154,7 @@ static size_t next_digits(
     if (i + NEAR < count) o->keys->fetch(o->keys->owner, refs[i + NEAR].where, 1);
     cyc_shuffle_key key = key_of(o, &refs[i]);
     if (key.length >= next) {
-      uint64_t digit = key_prefix(key.bytes + next, key.length - next);
-      scratch[longer++] = (cyc_shuffle_ref){digit, refs[i].where};
+      scratch[longer++] = (cyc_shuffle_ref){digit_at(key, next), refs[i].where};
     } else {
       places[key.length - o->depth]++;
       refs[ending++] = (cyc_shuffle_ref){key.length - o->depth, refs[i].where};
@@ -128,38 +175,60 @@ static size_t next_digits(
   return longer;
 }
 
-// Asks for the keys of refs further on whose digits do not tell them from their neighbours.
-static inline void fetch_ahead(
-  const order *o, const cyc_shuffle_ref *refs, size_t at, size_t count) {
+// The first ref from `at` on that has the digit of its successor, or `count`.
+static inline size_t next_tie(const cyc_shuffle_ref *refs, size_t at, size_t count) {
+  while (at + 1 < count && refs[at].prefix != refs[at + 1].prefix) at++;
+  return at + 1 < count ? at : count;
+}
+
+// A run of refs with equal digits.
+typedef struct {
+  cyc_shuffle_ref *refs;
+  size_t count;
+} tie;
+
+// Finds up to TIES runs from `*at` on whose keys may differ, and prefetches their first keys.
+static size_t find_ties(
+  const order *o, cyc_shuffle_ref *refs, size_t *at, size_t count, tie *ties) {
+  size_t found = 0, to = *at;
+  for (size_t from; found < TIES && (from = to = next_tie(refs, to, count)) < count;) {
+    uint32_t length = hinted_length(refs[from].where);
+    int all_equal = length <= o->depth + 8;
+    while (++to < count && refs[to].prefix == refs[from].prefix) {
+      all_equal &= hinted_length(refs[to].where) == length;
+    }
+    if (!all_equal) ties[found++] = (tie){refs + from, to - from};
+  }
+  *at = to;
   for (int again = 0; again < 2; again++) {
-    size_t next = at + (again ? NEAR : FAR);
-    if (next + 1 >= count) continue;
-    uint64_t digit = refs[next].prefix;
-    if (digit == refs[next - 1].prefix || digit == refs[next + 1].prefix) {
-      o->keys->fetch(o->keys->owner, refs[next].where, again);
+    for (const tie *t = ties; t < ties + found; t++) {
+      for (size_t i = 0; i < t->count && i < FAR; i++) {
+        o->keys->fetch(o->keys->owner, t->refs[i].where, again);
+      }
     }
   }
+  return found;
 }
 
 static void sort_at(
   const order *o, cyc_shuffle_ref *refs, cyc_shuffle_ref *scratch, size_t count) {
-  if (count <= SMALL || o->depth >= DEEPEST) {
+  if (o->depth >= DEEPEST) {
     merge_sort(o, refs, scratch, count);
     return;
   }
-  radix_sort(refs, scratch, count);
-  for (size_t from = 0, to; from < count; from = to) {
-    uint64_t prefix = refs[from].prefix;
-    for (to = from; to < count && refs[to].prefix == prefix; to++) fetch_ahead(o, refs, to, count);
-    if (to - from == 1) continue;
-    if (to - from <= TINY) {
-      merge_sort(o, refs + from, scratch, to - from);
-      continue;
+  sort_digits(refs, scratch, count);
+  for (size_t at = 0; at < count;) {
+    tie ties[TIES];
+    size_t found = find_ties(o, refs, &at, count, ties);
+    for (const tie *t = ties; t < ties + found; t++) {
+      if (t->count <= TINY) {
+        insertion_sort(o, t->refs, t->count);
+        continue;
+      }
+      size_t longer = next_digits(o, t->refs, scratch, t->count);
+      order deeper = {o->keys, o->depth + 8};
+      sort_at(&deeper, t->refs + t->count - longer, scratch, longer);
     }
-    // Also for a few: this fetches all keys at once, comparing waits for one after the other.
-    size_t longer = next_digits(o, refs + from, scratch, to - from);
-    order deeper = {o->keys, o->depth + 8};
-    sort_at(&deeper, refs + to - longer, scratch, longer);
   }
 }
 
