@@ -63,8 +63,8 @@ allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 CHECKS := actors allocations app-backups app-chart applications backup bugs chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros nodes operating \
-  packaging rdb-files redis-py-tests redis-tests sanitize sharding sizes soak tables test-bench test-runner \
-  test-tooling tutorial upgrade-test vectors
+  packaging rdb-files redis-py-tests redis-tests sanitize sharding simd sizes soak tables test-bench test-runner \
+  test-tooling tutorial upgrade-test vectors zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
 NAME := $(firstword $(ARGS))
 run = $(MAKE) --no-print-directory $(1) ARGS='$(subst ','\'',$(wordlist 2,$(words $(ARGS)),$(ARGS)))'
@@ -231,6 +231,15 @@ vectors: tools ## Check the golden vectors of placement against PyPI's xxhash an
 	"$(CYCLADES_PYTHON)" Tests/Golden/ring_vectors.py --check
 	"$(CYCLADES_PYTHON)" Tests/Golden/ring_others_vectors.py --check
 
+.PHONY: simd
+simd: setup ## Compare the SSE2 and NEON paths with the scalar code, natively and under qemu-user.
+	@.ci/setup cross
+	Tests/Native/simd.sh
+
+.PHONY: zones
+zones: setup ## Compare every time zone with Python's zoneinfo.
+	python3 Tests/Native/zones.py
+
 .PHONY: crash-states
 crash-states: built-tests ## Test log recovery after power loss, with CRASH_STATES disk states per write.
 	CYCLADES_CRASH_STATES=$(CRASH_STATES) $(RUN_TESTS) --timeout 1200 \
@@ -304,7 +313,7 @@ upgrade-test: tools build built-examples ## Upgrade servers and actor nodes of e
 NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test dependent allocations bugs redis-tests \
   simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors app-backups chart engines \
   app-chart tutorial crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench operating jobs \
-  simulate-caches sharding rdb-files macros test-runner compile-benchmarks interfaces
+  simulate-caches sharding rdb-files macros test-runner compile-benchmarks interfaces simd zones
 
 # One step, because both compile into .build/api.
 .PHONY: interfaces
@@ -324,7 +333,7 @@ nightly: export JOBS := 1
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
 	@# Now, because two steps cannot run apt at once.
-	@.ci/setup tcl postgresql installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" \
+	@.ci/setup cross tcl postgresql installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" \
 	  chart "$(TOOLS)/engines" operating "$(TOOLS)/operating"
 	@# The builds of CI, whose tests include the examples, and the macro.
 	CYCLADES_EXAMPLES=1 $(MAKE) -j 2 build built-tests BUILD_FLAGS="-debug-info-format none" \

@@ -44,6 +44,6 @@ END
 touch debian/control
 libraries=$(dpkg-shlibdeps --warnings=0 -O cyclades/usr/bin/cyclades)
 package cyclades-dbgsym debug "cyclades (= $version)" "debug information for cyclades"
-package cyclades database "${libraries#*=}, passwd" "replicated Redis-compatible store and MapReduce engine
+package cyclades database "${libraries#*=}, passwd, tzdata" "replicated Redis-compatible store and MapReduce engine
  Cyclades replicates its data with Paxos, so acknowledged writes survive the loss
  of a node. This package has the server and its command-line tools."
