@@ -10,7 +10,7 @@ enum JobOptions {
     "bad-records": .one, "memory": .one, "format": .one, "escape-formulas": .flag, "encoding": .one,
     "separator": .one, "decimal": .one, "header": .flag, "no-header": .flag, "missing": .one,
     "quoting": .one, "totals": .one, "title-lines": .one, "verbatim": .flag, "short-rows": .one,
-    "type": .one,
+    "type": .one, "time-zone": .one,
   ]
   /// The options for running a job.
   static let run = pipe.merging([
@@ -85,6 +85,7 @@ enum JobOptions {
       table.hasHeader = arguments.has("header")
     }
     table.titleLines = try arguments.number("title-lines")
+    table.timeZone = arguments.value("time-zone")
     table.isVerbatim = arguments.has("verbatim")
     return table
   }

@@ -103,6 +103,7 @@ public enum MapReduceMain {
         --separator CHAR  --decimal point|comma  --header  --no-header  --title-lines N
         --missing TEXT,...  --quoting doubled|backslash|off  --totals keep|skip  --verbatim
         --short-rows fill|refuse  --type COLUMN=text|number|date[:FORMAT]
+        --time-zone ZONE     For calendar groups and times without an offset.
 
       Execution:
         --threads N          Threads when there are no workers (default: one per CPU).

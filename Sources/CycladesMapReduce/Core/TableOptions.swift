@@ -57,6 +57,8 @@ public struct TableOptions: Codable, Hashable, Sendable {
   public var shortRows: ShortRows?
   /// The types of columns, by name or by number from 1.
   public var types: [String: ColumnType]?
+  /// The time zone for calendar groups and for times without an offset, such as `Europe/Rome`.
+  public var timeZone: String?
 
   /// Makes options that detect everything.
   public init() {}

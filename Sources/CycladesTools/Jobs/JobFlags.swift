@@ -195,6 +195,12 @@ struct TableFlags: ParsableArguments {
       valueName: "column=type"))
   var type: [String] = []
 
+  @Option(
+    help: ArgumentHelp(
+      "The time zone for calendar groups and times without an offset, such as Europe/Rome.",
+      valueName: "zone"))
+  var timeZone: String?
+
   @Flag(help: "Keep blanks around cells, and do not normalise Unicode to NFC.")
   var verbatim = false
 
@@ -203,6 +209,7 @@ struct TableFlags: ParsableArguments {
       separator: separator, decimal: decimal, quoting: quoting, totals: totals, missing: missing,
       shortRows: shortRows, types: type)
     (options.hasHeader, options.titleLines, options.isVerbatim) = (header, titleLines, verbatim)
+    options.timeZone = timeZone
     return options
   }
 }
