@@ -49,7 +49,9 @@ enum EntryPoint {
     signal(SIGPIPE, SIG_IGN)
     raiseOpenFileLimit()
     do {
-      var command = try RootCommand.parseAsRoot()
+      let arguments = Array(CommandLine.arguments.dropFirst())
+      if try MapReduceCommand.runIfWorker(arguments) { return }
+      var command = try parse(arguments)
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()
       } else {
@@ -60,6 +62,10 @@ enum EntryPoint {
     } catch {
       finish(error)
     }
+  }
+
+  private nonisolated static func parse(_ arguments: [String]) throws -> any ParsableCommand {
+    try MapReduceCommand.parseJob(arguments) ?? RootCommand.parseAsRoot()
   }
 
   private static func finish(_ error: any Error) -> Never {

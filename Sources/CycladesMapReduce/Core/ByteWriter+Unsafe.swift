@@ -1,4 +1,5 @@
 internal import CCycladesShuffle
+internal import Glibc
 
 /// A reserved address range that grows in place and is reused between tasks.
 @usableFromInline @safe final class Region {
@@ -8,6 +9,15 @@ internal import CCycladesShuffle
   init(reserving byteCount: Int) throws {
     let result = unsafe cyc_shuffle_region_open(&raw, byteCount)
     guard result == 0 else { throw outOfMemory(byteCount) }
+  }
+
+  /// For a buffer that usually holds a few kilobytes. Its start has small pages that are committed
+  /// on first touch, which saves zeroing a huge page.
+  convenience init(scratchReserving byteCount: Int) throws {
+    try self.init(reserving: byteCount)
+    let hugePage = 2 << 20
+    unsafe madvise(start, hugePage, MADV_NOHUGEPAGE)
+    unsafe raw.ready = hugePage
   }
 
   deinit { unsafe cyc_shuffle_region_close(&raw) }

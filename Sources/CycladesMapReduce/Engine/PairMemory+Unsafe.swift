@@ -24,11 +24,8 @@
   var namedCounters: [String: Int] = [:]
 
   init() throws {
-    keyRegion = try Region(reserving: PairMemory.limit)
-    valueRegion = try Region(reserving: PairMemory.limit)
-    guard keyRegion.ensure(1 << 16), valueRegion.ensure(1 << 16) else {
-      throw outOfMemory(1 << 16)
-    }
+    keyRegion = try Region(scratchReserving: PairMemory.limit)
+    valueRegion = try Region(scratchReserving: PairMemory.limit)
     unsafe keys = .allocate(capacity: PairMemory.capacity)
     unsafe lengths = .allocate(capacity: PairMemory.capacity)
     unsafe valueLengths = .allocate(capacity: PairMemory.capacity)

@@ -22,9 +22,8 @@ final class TaskMemory {
     self.share = share
     pairs = try PairMemory()
     window = try Region(reserving: MemoryShare.recordLimit + (8 << 20))
-    text = try Region(reserving: MemoryShare.recordLimit)
-    keyText = try Region(reserving: PairMemory.limit)
-    guard text.ensure(1 << 16), keyText.ensure(1 << 16) else { throw outOfMemory(1 << 16) }
+    text = try Region(scratchReserving: MemoryShare.recordLimit)
+    keyText = try Region(scratchReserving: PairMemory.limit)
   }
 
   /// Returns an empty table for values of `valueWords` words.

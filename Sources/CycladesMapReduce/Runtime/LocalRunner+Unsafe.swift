@@ -23,6 +23,8 @@ import Synchronization
   private let nextPart = Atomic(0)
   private let mapsLeft: Atomic<Int>
   private let failed = Atomic(false)
+  private let mapsEnded = Latch()
+  private let threadsEnded = Latch()
   private let state: Mutex<State>
 
   private struct State {
@@ -84,12 +86,7 @@ import Synchronization
           throw error
         }
       }
-      var ticks = 0
-      while state.withLock({ $0.running }) > 0 {
-        usleep(2_000)
-        ticks += 1
-        if ticks % 50 == 0 { report(progress) }
-      }
+      while !threadsEnded.wait(milliseconds: 100) { report(progress) }
       for handle in handles { pthread_join(handle, nil) }
     }
     defer { state.withLock { $0.outputs = [] } }
@@ -139,7 +136,7 @@ import Synchronization
       try mapAll(thread, memory, report)
       while mapsLeft.load(ordering: .acquiring) > 0 {
         try check()
-        usleep(200)
+        mapsEnded.wait(milliseconds: 100)
       }
       try reduceAll(thread, memory, report)
       state.withLock { $0.spilledBytes += store.spilledBytes }
@@ -147,8 +144,12 @@ import Synchronization
       state.withLock { if $0.failure == nil { $0.failure = error } }
       // Set after recording the error, so that it precedes the errors of the threads that it stops.
       failed.store(true, ordering: .releasing)
+      mapsEnded.open()
     }
-    state.withLock { $0.running -= 1 }
+    state.withLock {
+      $0.running -= 1
+      if $0.running == 0 { threadsEnded.open() }
+    }
   }
 
   private func check() throws {
@@ -199,7 +200,7 @@ import Synchronization
     guard bad <= job.setup.badRecordLimit else {
       throw tooManyBadRecords(bad, limit: job.setup.badRecordLimit, nil, nil)
     }
-    mapsLeft.subtract(unsealed, ordering: .releasing)
+    if mapsLeft.subtract(unsealed, ordering: .releasing).newValue == 0 { mapsEnded.open() }
     unsealed = 0
   }
 

@@ -32,7 +32,8 @@ enum WorkerProcess {
   /// Kills this process, to simulate a crash.
   static func killSelf() { kill(getpid(), SIGKILL) }
 
-  /// A hash of an executable's contents, which identifies the build.
+  /// Identifies a build by the executable's size and the linker's build ID. Hashing all of it, the
+  /// fallback, takes longer than a small job.
   static func buildDigest(of program: String) throws -> UInt64 {
     let file = unsafe open(program, O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { throw Files.failed(.worker, "start a worker from", program) }
@@ -47,6 +48,22 @@ enum WorkerProcess {
       throw Files.failed(.worker, "start a worker from", program)
     }
     defer { unsafe munmap(bytes, count) }
-    return unsafe hash(UnsafeRawBufferPointer(start: bytes, count: count))
+    let image = unsafe UnsafeRawBufferPointer(start: bytes, count: count)
+    guard let id = buildID(in: unsafe Array(image.prefix(4096))) else { return unsafe hash(image) }
+    return hash(of: id) &+ UInt64(count)
+  }
+
+  /// Finds the GNU build ID in the first page of a little-endian ELF file, where linkers put it so
+  /// that core dumps include it.
+  private static func buildID(in page: [UInt8]) -> [UInt8]? {
+    guard page.starts(with: "\u{7F}ELF".utf8) else { return nil }
+    for start in stride(from: 0, to: page.count - 16, by: 4) where page[start] == 4 {
+      let length = page[start + 4]
+      // The sizes of the note's name and content, NT_GNU_BUILD_ID, and the name.
+      let header: [UInt8] = [4, 0, 0, 0, length, 0, 0, 0, 3, 0, 0, 0] + "GNU\0".utf8
+      let id = page[(start + 16)...].prefix(Int(length))
+      if id.count >= 8, page[start...].starts(with: header) { return Array(id) }
+    }
+    return nil
   }
 }
