@@ -117,6 +117,7 @@ final class ClusterDriver {
     case .progress:
       var progress = try JobProgress(frame.payload)
       progress.elapsed = .current() - started
+      progress.isSurvey = spec.setup.isSurvey
       report(progress)
     case .publish: publish(frame.namedAttempt)
     case .finished where frame.extra == 0: end(.success(try FinishedJob(frame.payload)))

@@ -148,7 +148,7 @@ extension MapReduce {
         try folder.complete(
           job: job.setup.name, arguments: job.setup.arguments, parts: finished.parts,
           badRecords: finished.badRecords)
-        JobTrace.keep(finished.trace, at: configuration.trace)
+        JobTrace.keep(finished.trace, at: job.configuration.trace)
         return finished.summary
       }
     }

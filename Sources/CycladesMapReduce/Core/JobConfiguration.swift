@@ -85,7 +85,7 @@ public struct JobConfiguration: Sendable {
   package var note: @Sendable (String) -> Void = { _ in }
   /// Whether a large table is read by several tasks.
   var splitsTables = true
-  /// Whether the driver reads all rows of a table before the job, and not only the first.
+  /// Whether all rows of a table are surveyed before the job, and not only the first.
   var surveysTables = false
 
   /// The faults to inject, for tests and demonstrations.

@@ -18,6 +18,9 @@ public struct JobProgress: Sendable, Hashable {
   public var workersLost = 0
   /// The number of jobs ahead of this one in the cluster's queue. It is 0 once the job has started.
   public var jobsAhead = 0
+  /// Whether the tasks are reading a table to find its column types. The job itself follows, and
+  /// its progress starts from zero.
+  public var isSurvey = false
   /// Time since the start.
   public var elapsed = Duration.zero
 

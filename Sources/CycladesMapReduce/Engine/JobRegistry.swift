@@ -47,18 +47,6 @@ public struct JobRegistry: Sendable {
     }
     return code
   }
-
-  /// Looks up a job that another process submitted. Throws if the versions differ.
-  func code(of setup: JobSetup) throws -> JobCode {
-    let code = try code(setup.name)
-    guard code.version == setup.version else {
-      throw MapReduceError(
-        .worker,
-        "job '\(code.name)' was submitted as version \(setup.version), but this program has "
-          + "version \(code.version); run the same build everywhere")
-    }
-    return code
-  }
 }
 
 extension JobSetup {

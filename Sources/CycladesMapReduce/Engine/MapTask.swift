@@ -89,6 +89,11 @@ struct JobSetup: Hashable, Sendable {
   /// The tables that the job reads, with their columns resolved.
   var tables: [TableRequest] = []
   var tableOutput: TableOutput?
+  /// Whether the tasks survey a table, instead of running a registered job.
+  var isSurvey = false
+  /// Data for all tasks, such as the small table of a join. Each worker receives it once, in one
+  /// frame, and holds it outside its memory budget.
+  var broadcast: [UInt8] = []
   /// For cluster workers that reach storage themselves: the folder that relative paths start from,
   /// the output, and the file extension of its parts.
   var workingFolder = ""

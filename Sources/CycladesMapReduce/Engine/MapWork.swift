@@ -19,6 +19,8 @@
   private let badRecordLimit: Int
   /// Whether the driver is looking at the input before the job.
   let isSample: Bool
+  /// Set for a sample or a survey, because the job itself reports bad records.
+  var ignoresBadRecords: Bool
   /// Records that crashed an earlier attempt.
   private let skips: [BadRecord]
   @usableFromInline let hasSkips: Bool
@@ -40,6 +42,7 @@
   ) throws {
     self.skips = skips
     isSample = keepsEverything
+    ignoresBadRecords = keepsEverything
     hasSkips = !skips.isEmpty
     self.memory = memory.pairs
     self.partitioner = partitioner
@@ -91,7 +94,7 @@
     if let error = error as? MapReduceError, error.code == .input || error.code == .unproven {
       throw MapReduceError(error.code, "\(position): \(error.message)", cause: error.cause)
     }
-    if isSample { return }
+    if ignoresBadRecords { return }
     counters.badRecords += 1
     badRecords.append(
       BadRecord(

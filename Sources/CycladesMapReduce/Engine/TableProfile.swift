@@ -1,4 +1,4 @@
-/// What the driver has seen of a table: its first rows, or all.
+/// What a survey has seen of a table: its first rows, or all.
 struct TableProfile: Codable, Hashable, Sendable {
   var isComplete = false
   var columns: [String: ColumnProfile] = [:]
@@ -40,7 +40,8 @@ struct Evidence: OptionSet, Codable, Hashable {
   }
 }
 
-/// What the cells of a column are, apart from the missing ones.
+/// What the cells of a column are, apart from the missing ones. `TableProfile.merge` must cover
+/// every field.
 struct ColumnProfile: Codable, Hashable, Sendable {
   var values = 0
   var numbers = 0

@@ -24,6 +24,7 @@ struct JobSpec: Sendable {
   /// Progress at the start.
   var progress: JobProgress {
     var progress = JobProgress()
+    progress.isSurvey = setup.isSurvey
     progress.maps = splits.count
     progress.reduces = setup.partitions
     progress.inputBytes = splits.reduce(0) { $0 + $1.byteCount }

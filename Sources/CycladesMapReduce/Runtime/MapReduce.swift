@@ -49,13 +49,15 @@ public enum MapReduce {
           + "the program, or set workers to 0 to use threads")
     }
     return try PlannedJob.run(configuration, jobs: jobs, cancellation: cancellation) { job in
+      guard configuration.workers > 0 else {
+        return try job.runOnThreads(logger: logger, cancellation: cancellation, progress: progress)
+      }
+      // A survey has nothing that another coordinator could resume.
+      let ledger = job.setup.isSurvey ? nil : ledger
       let jobLogID =
-        ledger != nil && configuration.workers > 0
-        ? job.jobLogID(build: try WorkerProcess.buildDigest(of: launch.program)) : nil
+        ledger != nil ? job.jobLogID(build: try WorkerProcess.buildDigest(of: launch.program)) : nil
       return try job.withOutput(jobLogID: jobLogID, logger: logger) { folder in
-        configuration.workers == 0
-          ? try LocalRunner(job, into: folder, cancellation: cancellation).run(report: progress)
-          : try runWorkers(job, folder, launch, ledger, logger, cancellation, progress)
+        try runWorkers(job, folder, launch, ledger, logger, cancellation, progress)
       }
     }
   }

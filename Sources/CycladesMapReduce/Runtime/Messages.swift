@@ -102,6 +102,8 @@ extension JobSetup {
     workingFolder = try reader.readString()
     output = try reader.readString()
     partSuffix = try reader.readString()
+    isSurvey = try reader.readCount() != 0
+    broadcast = try reader.readBytes()
   }
 
   func write(_ writer: inout PayloadWriter) {
@@ -120,6 +122,8 @@ extension JobSetup {
     writer.put(tables) { $0.put((try? JSON.encode($1)) ?? "") }
     writer.put(tableOutput.map { [$0] } ?? []) { $0.put((try? JSON.encode($1)) ?? "") }
     for text in [workingFolder, output, partSuffix] { writer.put(text) }
+    writer.put(isSurvey ? 1 : 0)
+    writer.put(broadcast)
   }
 }
 

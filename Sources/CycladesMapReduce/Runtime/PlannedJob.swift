@@ -13,15 +13,18 @@ struct PlannedJob {
   let id: UInt64
   /// Kept open for the length of the job.
   private let standardInput: StandardInput?
-  private let hasSurveyed: Bool
+
+  /// Runs a planned job on threads, local workers or a cluster.
+  typealias Runner = (PlannedJob) throws -> JobSummary
 
   /// Validates everything that can be validated before the output is touched.
   ///
   /// `memoryBytes` overrides the configured budget, and may be below the minimum that users can
-  /// set.
+  /// set. `run` runs the surveys of tables whose first rows do not decide.
   init(
     _ configuration: JobConfiguration, jobs: JobRegistry, memoryBytes: Int? = nil,
-    cancellation: JobCancellation = JobCancellation()
+    cancellation: JobCancellation = JobCancellation(),
+    run: Runner = { try $0.runOnThreads() }
   ) throws {
     var configuration = configuration
     if let format = jobs.jobs[configuration.job]?.rowFormat, configuration.tableOutput == nil {
@@ -37,7 +40,6 @@ struct PlannedJob {
     configuration.memoryBytes =
       memoryBytes
       ?? min(configuration.memoryBytes, MemoryShare.affordable(processes: configuration.workers))
-    self.configuration = configuration
     code = try jobs.code(configuration.job)
     var setup = JobSetup(
       name: code.name, version: code.version, arguments: configuration.arguments,
@@ -65,22 +67,25 @@ struct PlannedJob {
     standardInput = try configuration.takeStandardInput(cancellation)
     let files = try InputFiles.find(configuration.inputs)
     try configuration.checkOutput(inputs: configuration.inputs, files: files)
+    // Find out now, not after the work is done, whether the trace can be written.
+    try JobTrace.write("", to: configuration.trace)
     while setup.tables.count < tables.count {
       let input = TableInput(
         files: files, configuration: configuration, code: code, cancellation: cancellation)
-      do { setup = try setup.resolving(tables, in: input) } catch let error as MapReduceError
+      do {
+        setup = try setup.resolving(tables, in: input) {
+          try Self.survey($0, in: files, &configuration, run)
+        }
+      } catch let error as MapReduceError
         where error.code == .unproven && !configuration.surveysTables
       {
         configuration.survey(because: error)
       }
     }
-    hasSurveyed = configuration.surveysTables
-    // Find out now, not after the work is done, whether the trace can be written.
-    try JobTrace.write("", to: configuration.trace)
+    self.configuration = configuration
     plan = InputPlan(
       files, format: code.format, splitBytes: configuration.splitBytes,
-      wholeBytes: tables.isEmpty ? -1 : configuration.splitsTables ? configuration.splitBytes : .max
-    )
+      wholeBytes: tables.isEmpty ? -1 : configuration.wholeTableBytes)
     let isSmallTable = configuration.tableOutput != nil && plan.byteCount <= 32 << 20
     setup.partitions = configuration.partitions ?? (isSmallTable ? 1 : plan.partitions)
     // Output to a store is partitioned by shard, so it needs no boundaries.
@@ -99,7 +104,7 @@ struct PlannedJob {
   /// not explain, the job runs again after a survey of all rows.
   static func run(
     _ configuration: JobConfiguration, jobs: JobRegistry, cancellation: JobCancellation,
-    _ body: (PlannedJob) throws -> JobSummary
+    _ body: Runner
   ) throws -> JobSummary {
     try JobCancellation.$current.withValue(cancellation) {
       try attempt(configuration, jobs, cancellation, body)
@@ -108,7 +113,7 @@ struct PlannedJob {
 
   private static func attempt(
     _ configuration: JobConfiguration, _ jobs: JobRegistry, _ cancellation: JobCancellation,
-    _ body: (PlannedJob) throws -> JobSummary
+    _ body: Runner
   ) throws -> JobSummary {
     let start = ContinuousClock.now
     var next = configuration
@@ -116,34 +121,42 @@ struct PlannedJob {
     next.note = { line in
       if said.withLock({ $0.insert(line).inserted }) { configuration.note(line) }
     }
-    var job = try PlannedJob(next, jobs: jobs, cancellation: cancellation)
+    var job = try PlannedJob(next, jobs: jobs, cancellation: cancellation, run: body)
     let input = job.standardInput
     defer { withExtendedLifetime(input) {} }
     next.inputs = next.inputs.map { $0 == "-" ? input?.path ?? $0 : $0 }
     while true {
-      next.surveysTables = job.hasSurveyed
+      next.surveysTables = job.configuration.surveysTables
+      next.splitsTables = job.configuration.splitsTables
       do {
         var summary = try body(job)
         if job.code.tables != nil { summary.takeWarnings() }
         for warning in summary.warnings { next.note(JobSummary.warningPrefix + warning) }
         summary.duration = .now - start
         return summary
-      } catch let error as MapReduceError where error.code == .unproven && !job.hasSurveyed {
+      } catch let error as MapReduceError where error.code == .unproven && !next.surveysTables {
         next.survey(because: error)
-      } catch let error as MapReduceError
-        where job.splitsTable && [.input, .job].contains(error.code)
-      {
-        next.note("reading the input again without splitting it, to confirm this: \(error)")
-        next.splitsTables = false
+      } catch let error as MapReduceError where job.mayBlameSplits(for: error) {
+        next.stopSplitting(because: error)
       }
-      job = try PlannedJob(next, jobs: jobs, cancellation: cancellation)
+      job = try PlannedJob(next, jobs: jobs, cancellation: cancellation, run: body)
     }
   }
 
-  private var splitsTable: Bool {
+  private func mayBlameSplits(for error: MapReduceError) -> Bool {
     // Parquet has exact boundaries and row numbers.
-    setup.tables.contains { !$0.isParquet }
+    [.input, .job].contains(error.code) && setup.tables.contains { !$0.isParquet }
       && plan.splits.contains { !$0.segments.allSatisfy(\.isWhole) }
+  }
+
+  /// Runs the job in this process.
+  func runOnThreads(
+    logger: Logger = Logger(label: "cyclades.mapreduce"),
+    cancellation: JobCancellation = JobCancellation(), progress: (JobProgress) -> Void = { _ in }
+  ) throws -> JobSummary {
+    try withOutput(jobLogID: nil, logger: logger) {
+      try LocalRunner(self, into: $0, cancellation: cancellation).run(report: progress)
+    }
   }
 
   /// Claims the output for `body`, and discards it if that fails and cannot be resumed.
@@ -202,7 +215,76 @@ struct PlannedJob {
   var progress: JobProgress { spec.progress }
 }
 
+// MARK: Surveys
+
+extension PlannedJob {
+  /// Plans the survey of one of a job's tables, with its output in `folder`.
+  private init(
+    surveying table: TableRequest, in files: [InputFile], for job: JobConfiguration,
+    into folder: String
+  ) {
+    code = .survey
+    plan = InputPlan(
+      files.filter { table.sources.contains($0.source) }, format: code.format,
+      splitBytes: job.splitBytes, wholeBytes: job.wholeTableBytes)
+    var configuration = JobConfiguration(
+      job: "\(job.job)-survey", inputs: job.inputs, output: folder)
+    configuration.workers = min(job.workers, plan.splits.count)
+    configuration.threads = job.threads
+    configuration.memoryBytes = job.memoryBytes
+    configuration.spillFolder = job.spillFolder
+    configuration.timeout = job.timeout
+    configuration.backups = job.backups
+    self.configuration = configuration
+    setup = JobSetup(
+      name: configuration.job, version: code.version, arguments: [], partitions: 1,
+      badRecordLimit: job.badRecordLimit, syncs: false, encoding: job.encoding, tables: [table],
+      isSurvey: true, workingFolder: Files.realPath(".") ?? "", output: folder)
+    store = nil
+    standardInput = nil
+    id = UInt64.random(in: 1...UInt64.max)
+  }
+
+  /// Surveys all rows of a table, without touching the job's output. If the table cannot be split,
+  /// `job` learns that too.
+  private static func survey(
+    _ table: TableRequest, in files: [InputFile], _ job: inout JobConfiguration, _ run: Runner
+  ) throws -> TableSurvey {
+    let folder = try job.makeSurveyFolder()
+    defer { Files.removeOutput(folder) }
+    while true {
+      let survey = PlannedJob(surveying: table, in: files, for: job, into: folder)
+      do {
+        _ = try run(survey)
+        return try TableSurvey(
+          table, output: Files.readOutput(OutputLayout.partName(0), in: folder))
+      } catch let error as MapReduceError where survey.mayBlameSplits(for: error) {
+        job.stopSplitting(because: error)
+      }
+    }
+  }
+}
+
 extension JobConfiguration {
+  /// The size up to which a table's file is read by one task.
+  fileprivate var wholeTableBytes: Int { splitsTables ? splitBytes : .max }
+
+  /// A container may have no writable temporary folder. The fallback is a hidden folder in the
+  /// spill folder or the output, or beside an output that does not exist yet.
+  fileprivate func makeSurveyFolder() throws -> String {
+    do { return try Files.makePrivateFolder("cyclades-survey") } catch {
+      let folder = spillFolder ?? output
+      guard S3Path(folder) == nil else { throw error }
+      let place = Files.status(folder) == nil ? folder : "\(folder)/survey"
+      return MapReduce.between(place, Int.random(in: 1 << 16..<1 << 32))
+    }
+  }
+
+  fileprivate mutating func stopSplitting(because error: MapReduceError) {
+    note("reading the input again without splitting it, to confirm this: \(error)")
+    splitsTables = false
+  }
+
   fileprivate mutating func survey(because error: MapReduceError) {
     note("reading all rows before the job: \(error.message.prefix { $0 != ";" })")
     surveysTables = true
@@ -210,9 +292,12 @@ extension JobConfiguration {
 }
 
 extension JobSetup {
-  fileprivate func resolving(_ requests: [TableRequest], in input: TableInput) throws -> JobSetup {
+  fileprivate func resolving(
+    _ requests: [TableRequest], in input: TableInput,
+    surveyAll: (TableRequest) throws -> TableSurvey
+  ) throws -> JobSetup {
     var setup = self
-    setup.tables = try requests.map { try $0.resolved(in: input) }
+    setup.tables = try requests.map { try $0.resolved(in: input, surveyAll: surveyAll) }
     let keys = Set((input.configuration.table.types ?? [:]).keys)
     if let unknown = keys.subtracting(setup.tables.flatMap(\.typeKeys)).min() {
       let mayCome = setup.tables.contains { $0.profile.isTyped && !$0.profile.isComplete }

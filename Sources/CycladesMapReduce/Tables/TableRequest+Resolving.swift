@@ -24,7 +24,9 @@ extension TableRequest {
   }
 
   /// Finds the columns in the first file, and their types in the first rows or in all.
-  func resolved(in input: TableInput) throws -> TableRequest {
+  func resolved(in input: TableInput, surveyAll: (TableRequest) throws -> TableSurvey) throws
+    -> TableRequest
+  {
     var (blank, input) = (self, input)
     input.files.removeAll { !sources.contains($0.source) }
     blank.configure(for: input)
@@ -44,7 +46,7 @@ extension TableRequest {
     }
     // Keys and fields that a survey finds may be further columns to survey.
     while extra != .own || readsAll {
-      let survey = try TableSurvey(request, input, readsAll: readsAll)
+      let survey = try readsAll ? surveyAll(request) : TableSurvey(sampling: request, input)
       let next = try blank.bound(to: layout, of: file, input, survey)
       let isSettled = next.columns + next.extraColumns == request.columns + request.extraColumns
       blank.profile.usedWidth = next.profile.usedWidth

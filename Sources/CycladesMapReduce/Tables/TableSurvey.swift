@@ -1,44 +1,23 @@
 internal import CCycladesRows
 internal import CycladesReplication
 
-/// Reads a table in the driver, to find out what its columns are.
+/// Profiles the cells of a table, to find out what its columns are.
 final class TableSurvey: RowMapper {
-  private(set) var profile = TableProfile()
+  var profile = TableProfile()
   /// The keys of all JSON objects in order of appearance, and the wanted paths that exist, folded.
   private(set) var keys = ColumnNames([])
   private(set) var paths: Set<String> = []
-  private var rowCount = 0
+  private(set) var rowCount = 0
   /// The current file, and the profiles of its cells with the evidence of that file alone.
   private var row: TableRow?
   private var cells: [ColumnProfile] = []
   private var operands: WordSet
 
-  private static let sampleRows = 2000
-
-  /// Reads the first rows, or with `readsAll` every row.
-  init(_ request: TableRequest, _ input: TableInput, readsAll: Bool) throws {
+  init(_ request: TableRequest) {
     operands = WordSet(
       request.terms.indices.filter { request.syntax(of: $0) == .optional }.flatMap {
         request.terms[$0]
       }.map(\.text))
-    let context = try MapContext(
-      sampling: input.code, input.access, windowBytes: 128 << 10,
-      budget: input.configuration.memoryBytes)
-    let mapper = TableMapper(context, [request], self)
-    mapper.begin(InputSplit(segments: input.files.map(\.segment)))
-    // A step may be a download.
-    var stepsLeft = input.files.contains { S3Path($0.path) != nil } ? 4 : 32
-    while !profile.isComplete, readsAll || rowCount < Self.sampleRows && stepsLeft > 0 {
-      try input.cancellation.check()
-      profile.isComplete = try !mapper.step()
-      stepsLeft -= 1
-    }
-    endFile()
-    // Some files cannot speak for all.
-    if !profile.isComplete { profile.shared = [:] }
-    profile.own = profile.own.filter { name, _ in
-      profile.shared[name]?.values.contains { $0.contains(.marks) || $0.contains(.orders) } == true
-    }
   }
 
   func found(key: String) {
@@ -66,7 +45,8 @@ final class TableSurvey: RowMapper {
     row = next
   }
 
-  private func endFile() {
+  /// Adds the current file to `profile`.
+  func endFile() {
     guard let row else { return }
     for (name, var column) in zip(row.names, cells) {
       if !column.evidence.isEmpty {

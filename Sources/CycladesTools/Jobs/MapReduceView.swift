@@ -35,6 +35,12 @@ final class MapReduceView: @unchecked Sendable {
     }
     adviseOnWorkers(progress)
     let rate = decimal(progress.bytesPerSecond / 1e6, places: 0)
+    guard !progress.isSurvey else {
+      return terminal.progress(
+        Double(progress.inputBytesDone) / Double(max(1, progress.inputBytes)),
+        "finding column types \(progress.mapsDone)/\(progress.maps), \(progress.workers) workers, "
+          + "\(rate) MB/s")
+    }
     let left =
       progress.fraction < 1
       ? progress.remaining.map { ", \(decimal($0 / .seconds(1), places: 0)) s left" } ?? ""

@@ -1,0 +1,76 @@
+extension TableProfile {
+  /// Adds the profile of the rows that come next. The result does not depend on where the table
+  /// was split.
+  mutating func merge(_ later: TableProfile, givenTypes: [String: TableOptions.ColumnType]) throws {
+    // Sorted, so that every run reports the same conflict.
+    for (name, other) in later.columns.sorted(by: { $0.key < $1.key }) {
+      var column = self[name]
+      try column.mergeStoredType(other, name: name, isTypeGiven: givenTypes[name] != nil)
+      column.mergeCells(other)
+      columns[name] = column
+    }
+    for (name, families) in later.shared {
+      shared[name, default: [:]].merge(families) { $0.union($1) }
+    }
+    for (name, files) in later.own { own[name, default: [:]].merge(files) { $0.union($1) } }
+    usedWidth = max(usedWidth, later.usedWidth)
+    isTyped = isTyped && later.isTyped
+  }
+
+  /// Ends a survey, and drops the evidence that tasks must not or need not use.
+  mutating func conclude(isComplete: Bool) {
+    self.isComplete = isComplete
+    // Some files cannot speak for all.
+    if !isComplete { shared = [:] }
+    own = own.filter { name, _ in
+      shared[name]?.values.contains { $0.contains(.marks) || $0.contains(.orders) } == true
+    }
+  }
+}
+
+extension ColumnProfile {
+  fileprivate mutating func mergeStoredType(_ later: ColumnProfile, name: String, isTypeGiven: Bool)
+    throws
+  {
+    isMixed = isMixed || later.isMixed
+    guard let first = stored else {
+      stored = later.stored
+      storedIn = later.storedIn
+      return
+    }
+    guard let type = later.stored, type != first else { return }
+    isMixed = true
+    guard type.conflicts(with: first), !isTypeGiven else { return }
+    throw MapReduceError(
+      .input,
+      "input '\(later.storedIn)' has the type \(type.kind) in column \(name.utf8.excerpt()), but "
+        + "'\(storedIn)' has \(first.kind); choose one with --type")
+  }
+
+  fileprivate mutating func mergeCells(_ later: ColumnProfile) {
+    values += later.values
+    numbers += later.numbers
+    dates += later.dates
+    months += later.months
+    partialDates += later.partialDates
+    words += later.words
+    codes += later.codes
+    booleans += later.booleans
+    evidence.formUnion(later.evidence)
+    ambiguous.formUnion(later.ambiguous)
+    wholeDigits = max(wholeDigits, later.wholeDigits)
+    scale = max(scale, later.scale)
+    longest = max(longest, later.longest)
+    shortest = min(shortest, later.shortest)
+    currency = currency ?? later.currency
+    hasColumnName = hasColumnName || later.hasColumnName
+    hasPadded = hasPadded || later.hasPadded
+    hasStrings = hasStrings || later.hasStrings
+    hasFloats = hasFloats || later.hasFloats
+    hasLong = hasLong || later.hasLong
+    lacksDefault = lacksDefault || later.lacksDefault
+    hasTime = hasTime || later.hasTime
+    hasZone = hasZone || later.hasZone
+    hasNanoseconds = hasNanoseconds || later.hasNanoseconds
+  }
+}
