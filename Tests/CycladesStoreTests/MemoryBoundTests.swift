@@ -18,6 +18,15 @@ struct MemoryBoundTests {
     _ = harness.run(bytes("RPUSH letters" + String(repeating: " g", count: 20)))
   }
 
+  @Test(arguments: [(ClusterVersion.v6, 2), (.v7, 10)])
+  func aBurstBoundsEachCommandAndTheirSum(version: ClusterVersion, accepted: Int) {
+    let call = Harness(clusterVersion: version)
+    call.shard.bound(growth: 250_000, burst: (each: 250_000, total: 1_050_000))
+    call.stateBytesMax = call.shard.stateBytesMax
+    #expect(call("SETRANGE", "large", "250000", "x") == refusal)
+    #expect((0..<20).count { call("SETRANGE", "\($0)", "100000", "x") != refusal } == accepted)
+  }
+
   @Test(
     "fits into what the entry says that there is memory for",
     arguments: [

@@ -14,4 +14,14 @@ struct WeightedScoreTests {
       #expect(call("ZSCORE", "c", "m") == "$\(expected.count)\r\n\(expected)\r\n")
     }
   }
+
+  @Test(arguments: [("1", "-1", "0"), ("-1", "1", "-0")])
+  func theMaximumOfSignedZerosIsTheFirst(first: String, second: String, expected: String) {
+    let call = Harness(clusterVersion: .v7)
+    _ = call("ZADD", "a", "0", "m")
+    _ = call("ZADD", "b", "0", "m")
+    let reply = call(
+      "ZUNION", "2", "a", "b", "WEIGHTS", first, second, "AGGREGATE", "MAX", "WITHSCORES")
+    #expect(reply == "*2\r\n$1\r\nm\r\n$\(expected.count)\r\n\(expected)\r\n")
+  }
 }

@@ -14,6 +14,7 @@ from redis.crc import key_slot
 
 MIB = 1 << 20
 SESSIONS = [f"session:{number}" for number in range(200)]
+CREATE = "return redis.call('SETRANGE', KEYS[1], ARGV[1], 'v')"
 
 
 def memory(node, field="RssAnon"):
@@ -78,6 +79,40 @@ class CacheTest(NodeTest):
             list(pool.map(create, range(6)))
         self.assert_full(nodes)
 
+    def test_scripts_start_slowly(self):
+        nodes = self.cache("allkeys-lru", mebibytes=16)
+        pipeline = nodes[0].client().pipeline(transaction=False)
+        for number in range(100):
+            pipeline.eval(CREATE, 1, number, MIB)
+        self.assertEqual(pipeline.execute(), [MIB + 1] * 100)
+        self.assertLess(nodes[0].client().info("memory")["used_memory_peak"], 3 * self.limit)
+
+    def test_scripts_that_suddenly_add_much(self):
+        nodes = self.cache("allkeys-lru")
+        sizes = [1] * 200 + [MIB // 2] * 40
+
+        def create(writer):
+            pipeline = nodes[writer].client().pipeline(transaction=False)
+            for number, size in enumerate(sizes):
+                pipeline.eval(CREATE, 1, f"{{tag}}{writer}:{number}", size - 1)
+            return pipeline.execute()
+
+        with ThreadPoolExecutor(3) as pool:
+            self.assertEqual(list(pool.map(create, range(3))), [sizes] * 3)
+        self.assert_full(nodes)
+
+    def test_transactions_that_add_much(self):
+        nodes = self.cache("volatile-lru")
+        client = nodes[0].client()
+        client.set("{source}", bytes(MIB // 2))
+        pipeline = client.pipeline(transaction=False)
+        for number in range(80):
+            key = f"{{source}}{number}"
+            pipeline.execute_command("MULTI").execute_command("copy", "{source}", key)
+            pipeline.expire(key, 1000).execute_command("EXEC")
+        self.assertEqual(pipeline.execute()[3::4], [[1, 1]] * 80)
+        self.assert_full(nodes)
+
     def test_a_large_value_displaces_only_its_size(self):
         nodes = self.cache("allkeys-lru", mebibytes=32)
         client = nodes[0].client()
@@ -98,6 +133,7 @@ class CacheTest(NodeTest):
         store(client, SESSIONS, 100, ex=1000)
         self.assertRaises(redis.OutOfMemoryError, client.set, "huge", bytes(self.limit), ex=1000)
         self.assertRaises(redis.OutOfMemoryError, client.setrange, "huge", self.limit + 1, "x")
+        self.assertRaises(redis.OutOfMemoryError, client.eval, CREATE, 1, "huge", self.limit + 1)
         transaction = client.pipeline()
         for _ in range(9):
             transaction.rpush("huge", bytes(MIB))
@@ -108,6 +144,16 @@ class CacheTest(NodeTest):
                 client.set(number, bytes(100_000))
         self.assertEqual(client.exists(*range(number)), number)
         self.assertEqual(client.exists(*SESSIONS), 0)
+
+    def test_an_oversized_append_evicts_nothing(self):
+        nodes = self.cache("allkeys-lru")
+        client = nodes[0].client()
+        store(client, SESSIONS, 100)
+        client.set("log", bytes(5 * MIB))
+        for other in [node.client() for node in nodes * 2]:
+            self.assertRaises(redis.OutOfMemoryError, other.append, "log", bytes(4 * MIB))
+        self.assertEqual(client.append("log", bytes(MIB)), 6 * MIB)
+        self.assertEqual(client.exists(*SESSIONS), len(SESSIONS))
 
     def test_sessions_outlive_the_pages_of_one_shard_and_a_leader(self):
         nodes = self.cache("volatile-lru")

@@ -63,16 +63,6 @@ final class Admission: WriteGate {
     return !command.flags.isDisjoint(with: [.denyOOM, .write, .script])
   }
 
-  /// Whether a command would extend a value until it displaced all other keys, and then itself.
-  func outgrowsCache(_ command: Command, _ arguments: borrowing Arguments, by byteCount: Int)
-    -> Bool
-  {
-    guard clients.throttle.isEnabled, Self.appending.contains(command.name) else { return false }
-    return clients.cluster.localBytes(ofKeysOf: command, arguments) + byteCount > requestBytesMax
-  }
-
-  private static let appending: Set = ["append", "lpush", "rpush", "lpushx", "rpushx"]
-
   /// Rejects the current command with an OOM error. Returns false, like `ClientConnection.reject`.
   @discardableResult
   func rejectForSpace(_ client: ClientConnection) -> Bool {

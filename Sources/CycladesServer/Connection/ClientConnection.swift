@@ -442,10 +442,11 @@ final class ClientConnection {
   /// Describes the submission of the current command to a group.
   func pendingCommand(for destination: Destination, isWrite: Bool, byteCount: Int) -> PendingCommand
   {
-    let isScript = lastCommand!.flags.contains(.script)
+    let amplifies = isWrite && clients.throttle.isEnabled && node.amplifies(lastCommand!, of: self)
     return PendingCommand(
-      destination: destination, isWrite: isWrite, command: lastCommand!.code, byteCount: byteCount,
-      growth: byteCount + (isScript ? WriteThrottle.scriptGrowth : WriteThrottle.keyOverhead),
+      destination: destination, isWrite: isWrite, amplifies: amplifies, command: lastCommand!.code,
+      byteCount: byteCount,
+      growth: byteCount + (amplifies ? clients.throttle.presumedGrowth : WriteThrottle.keyOverhead),
       startedAt: reactor.now.nanoseconds)
   }
 

@@ -3,6 +3,8 @@ struct PendingCommand {
   var destination: Destination
   /// Whether it goes through the log.
   var isWrite: Bool
+  /// Whether it may add far more memory than it carries, as a script or COPY may.
+  var amplifies = false
   /// The code of the client's command.
   var command: UInt16 = 0
   /// The size of the packed command, plus that of any zero padding that it creates.

@@ -5,6 +5,9 @@ import DequeModule
 /// until eviction has made room.
 ///
 /// A waiting client's socket is not read, so it holds little more than its current request.
+///
+/// What a script or a copy adds is unknown in advance. Such amplifying writes have a slow start, as
+/// in TCP: their window doubles with each round trip while writers wait, and collapses at an overrun.
 final class WriteThrottle {
   enum Verdict { case start, wait, timedOut }
 
@@ -27,6 +30,8 @@ final class WriteThrottle {
   private var pendingBytes = 0
   /// The limit of that.
   private var allowance = Int.max
+  /// How many amplifying writes are presumed to use up the allowance.
+  private var window = WriteThrottle.initialWindow
   private var queue: Deque<Waiter> = []
   /// By client ID: the verdicts for those that have just been resumed.
   private var turns: [UInt64: Verdict] = [:]
@@ -42,9 +47,8 @@ final class WriteThrottle {
 
   /// About what a key takes beyond its bytes.
   static let keyOverhead = 64
-  /// What a script is presumed to add, and a copy of a value whose size is unknown here.
-  static let scriptGrowth = 8 << 10
-  static let copyGrowth = 64 << 10
+  private static let presumedGrowthMin = 8 << 10
+  private static let initialWindow = 2
   private static let stuckDelay = Duration.milliseconds(400)
 
   init(timeout: Duration) { self.timeout = timeout }
@@ -54,6 +58,9 @@ final class WriteThrottle {
 
   /// Whether writers must ask for a verdict.
   var isEngaged: Bool { pendingBytes >= allowance || hasWaiters }
+
+  /// What an amplifying write is presumed to add.
+  var presumedGrowth: Int { max(allowance / window + 1, Self.presumedGrowthMin) }
 
   var waitingCount: Int { queue.count }
 
@@ -85,6 +92,7 @@ final class WriteThrottle {
     guard isEnabled || pendingBytes > 0, pending.isWrite else { return }
     discount(pending.growth, of: client)
     guard isDone else { return }
+    if pending.amplifies, hasWaiters { window += 1 }
     if allowance > 0 { progressAt = client.reactor.now }
     if !stuck.isEmpty { stuck.remove(pending.destination) }
   }
@@ -110,6 +118,9 @@ final class WriteThrottle {
 
   /// Keys were evicted, so waiting is not in vain.
   func noteProgress(at now: Instant) { progressAt = now }
+
+  /// Writes have added far more to some node than was presumed.
+  func noteOverrun() { window = Self.initialWindow }
 
   /// Resumes the writers for which there is room, oldest first. Call once in each iteration.
   func update(allowance: Int, now: Instant) {

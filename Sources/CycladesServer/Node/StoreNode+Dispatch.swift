@@ -190,6 +190,11 @@ extension StoreNode {
   /// The commands that a client's sequenced commands were waiting for have completed.
   func directCommandsEnded(of client: ClientConnection) { router.sequencer.wake(client) }
 
+  /// Whether a command that is being submitted may add far more memory than it carries.
+  func amplifies(_ command: Command, of client: ClientConnection) -> Bool {
+    client.flags.contains(.multi) ? transactions.amplifies(client) : command.amplifies
+  }
+
   /// A command was refused between MULTI and EXEC.
   func abortTransaction(of client: ClientConnection) { transactions.abort(for: client) }
 

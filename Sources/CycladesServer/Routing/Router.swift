@@ -214,12 +214,6 @@ final class Router {
     let kind = ProgramOrder.Kind(command)
     let version = client.session.version
     let byteCount = PackedCommand.byteCount(arguments)
-    if byteCount > admission.requestBytesMax / 64,
-      admission.outgrowsCache(command, arguments, by: byteCount)
-    {
-      admission.rejectForSpace(client)
-      return true
-    }
     if byteCount > entryBytesMax
       || command.flags.contains(.script) && (admission.exhausted != nil || client.database > 0)
     {
@@ -242,8 +236,7 @@ final class Router {
       for: destination, isWrite: isWrite, byteCount: byteCount + claimed)
     if claimed > 0 || command.copiesValues, isWrite, client.clients.throttle.isEnabled {
       let stored = cluster.localBytes(ofKeysOf: command, arguments)
-      let copied = stored > 0 ? stored : WriteThrottle.copyGrowth
-      pending.growth += command.copiesValues ? copied : -min(stored, claimed)
+      pending.growth += command.copiesValues ? stored : -min(stored, claimed)
     }
     let id = RequestID(sequence: client.replies.expect(pending))
     let isAuthored = client.flags.contains(.noLoop) && kind == .write

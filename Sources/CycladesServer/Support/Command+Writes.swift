@@ -1,6 +1,8 @@
 import CycladesStore
 
 extension Command {
+  /// Whether its request does not tell how much memory it adds.
+  var amplifies: Bool { copiesValues || flags.contains(.script) && !isReadOnly }
 
   /// Whether CLIENT PAUSE WRITE holds a request back: it may change data, or Redis would replicate
   /// it.

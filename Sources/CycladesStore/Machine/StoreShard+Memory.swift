@@ -30,6 +30,16 @@ extension StoreShard {
   /// What a key adds to ``usedBytes``; 0 if it is missing.
   package func usedBytes(of key: RawSpan) -> Int { Int(clamping: shard.table.usedBytes(of: key)) }
 
+  /// Whether a large command would extend a value until it displaced all other keys of a cache, and
+  /// then itself.
+  func outgrows(_ limit: Int, _ command: Command, _ arguments: borrowing Arguments) -> Bool {
+    let byteCount = arguments.bytes.byteCount
+    return byteCount > limit / 64 && Self.appending.contains(command.name)
+      && usedBytes(of: arguments[0]) + byteCount > limit
+  }
+
+  private static let appending: Set = ["append", "lpush", "rpush", "lpushx", "rpushx"]
+
   /// Offers about `byteCount` bytes of keys, but of many keys at most a sixteenth.
   ///
   /// - Complexity: O(1) per key.
@@ -105,7 +115,15 @@ extension StoreShard: UnloadableMachine {}
 extension StoreShard: BoundedMachine {
   /// Lets amplifying commands grow the data by this many bytes while this replica leads; `nil` for
   /// no limit.
-  package func bound(growth byteCount: Int?) {
-    stateBytesMax = byteCount.map { UInt64(max(Int(shard.table.sums.usedBytes) + $0, 1)) } ?? 0
+  ///
+  /// - Parameter burst: replaces that in a cache, from cluster version 7: what each command may add,
+  ///   and all together.
+  package func bound(growth byteCount: Int?, burst: (each: Int, total: Int)? = nil) {
+    let used = Int(shard.table.sums.usedBytes)
+    if let burst, clusterVersion.has(.boundPerCommand) {
+      stateBytesMax = EntryBound(shardBytes: used + burst.total, commandBytes: burst.each).rawValue
+    } else {
+      stateBytesMax = byteCount.map { UInt64(max(used + $0, 1)) } ?? 0
+    }
   }
 }

@@ -300,8 +300,11 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       database: header.database)
     let isScript = command.flags.contains(.script)
     // A read has no log entry to state the limit, which also bounds the memory of a script.
-    let stated = isScript && !mayWrite ? stateBytesMax : context.stateBytesMax
-    shard.bytesMax = min(memoryBytesMax, stated > 0 ? Int(clamping: stated) : Shard.boundless)
+    let stated = EntryBound(isScript && !mayWrite ? stateBytesMax : context.stateBytesMax)
+    if let limit = stated.commandBytes, outgrows(limit, command, arguments) {
+      return reply.appendOutOfMemory()
+    }
+    shard.bytesMax = min(memoryBytesMax, stated.bytesMax(from: shard.table.sums.usedBytes))
     if command.isReadOnly, shard.observers.keyspaceStats.isCounting {
       countLookups(command, arguments)
     }
@@ -342,7 +345,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   /// The bytes by which the data may grow in a log entry, beyond what is staged.
   func room(_ context: ApplyContext) -> Int {
-    let stated = context.stateBytesMax > 0 ? Int(clamping: context.stateBytesMax) : Shard.boundless
+    let stated = EntryBound(context.stateBytesMax).bytesMax(from: shard.table.sums.usedBytes)
     // The leader's limit follows its memory, which includes staged values.
     return min(memoryBytesMax - usedBytes, stated - Int(shard.table.sums.usedBytes))
   }

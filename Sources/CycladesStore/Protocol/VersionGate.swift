@@ -81,6 +81,8 @@ package enum VersionGate {
   case unwatchedNoOps
   /// `ZINTER` and `ZUNION` aggregate signed zeros, and an infinite score of weight 0, as Redis does.
   case undefinedWeightedScores
+  /// A log entry of a cache bounds each command's growth apart from the shard's; see `EntryBound`.
+  case boundPerCommand
 
   /// The first cluster version with the new behaviour.
   @inline(__always) package var version: ClusterVersion {
@@ -94,7 +96,9 @@ package enum VersionGate {
     case .contentOnlyResults, .trackedEvictions, .verifiedExportSlots, .interactiveTransactions,
       .orderedSmallCollections, .grantedTurns, .largeElements:
       .v6
-    case .identifiedReads, .conditionalEvictions, .unwatchedNoOps, .undefinedWeightedScores: .v7
+    case .identifiedReads, .conditionalEvictions, .unwatchedNoOps, .undefinedWeightedScores,
+      .boundPerCommand:
+      .v7
     }
   }
 }

@@ -4,7 +4,7 @@ import CycladesTransport
 
 /// Tracks the nodes whose eviction lags behind the writes. The writers of all nodes wait for them.
 ///
-/// Its notice is the `NoticeKind`, then 1 or 0.
+/// Its notice is the `NoticeKind`, then 0 for no lag, 1 for a lag, or 2 for `MemoryLimit.isOverrun`.
 struct EvictionLag {
   /// When each node last reported a lag that it has not withdrawn.
   private var reports: [NodeID: Instant] = [:]
@@ -20,13 +20,17 @@ struct EvictionLag {
   }
 
   /// Returns the notice to broadcast, if any.
-  mutating func note(lags: Bool, now: Instant) -> [UInt8]? {
+  mutating func note(lags: Bool, isOverrun: Bool = false, now: Instant) -> [UInt8]? {
     guard reportedAt.map({ !lags || now - $0 >= Self.interval }) ?? lags else { return nil }
     reportedAt = lags ? now : nil
-    return [NoticeKind.evictionLag.rawValue, lags ? 1 : 0]
+    return [NoticeKind.evictionLag.rawValue, !lags ? 0 : isOverrun ? 2 : 1]
+  }
+
+  static func isOverrun(_ notice: RawSpan) -> Bool {
+    notice.byteCount > 1 && notice.byte(at: 1) == 2
   }
 
   mutating func receive(_ notice: RawSpan, from node: NodeID, now: Instant) {
-    reports[node] = notice.byteCount > 1 && notice.byte(at: 1) == 1 ? now : nil
+    reports[node] = notice.byteCount > 1 && notice.byte(at: 1) > 0 ? now : nil
   }
 }

@@ -12,7 +12,7 @@ import CycladesTransport
 /// key. Writers wait while memory has grown by more than a margin despite eviction.
 ///
 /// These checks happen before a command is submitted. Commands that turn a few bytes into large
-/// values are checked when they are applied, against `growth(ofEachOf:used:)`.
+/// values are checked when they are applied, against `growth` or `burst`.
 struct MemoryLimit {
   /// What a node is short of. The raw values are part of the wire format.
   enum Shortage: UInt8 {
@@ -93,15 +93,29 @@ struct MemoryLimit {
       ? min(left, limit ?? .max, ((ceiling ?? bytesMax) - used) / shardCount) : left / shardCount
   }
 
+  /// What each such command may add to a cache, and all of one shard until the next measurement;
+  /// `nil` if nothing is evictable. They cannot wait once they are in the log, so together
+  /// they may use the memory that there is.
+  func burst(ofEachOf shardCount: Int, used: Int) -> (each: Int, total: Int)? {
+    guard let limit, canEvict, let total = ceiling ?? bytesMax else {
+      return nil
+    }
+    return (limit, (total - used) / shardCount)
+  }
+
   /// How far writes may outrun eviction.
   private var margin: Int { limit.map { max($0 / 32, min($0 / 16, 256 << 10), 1) } ?? 0 }
 
   /// Whether the node is over its limit, and can evict keys.
   private(set) var mustEvict = false
+  private var canEvict = false
 
   /// Whether writes have outrun eviction. After the limit was lowered, they need not wait for all
   /// of the difference.
   var isBeyondMargin: Bool { mustEvict && excess >= inheritedExcess + margin }
+
+  /// Whether writes have added far more than they were presumed to.
+  var isOverrun: Bool { mustEvict && (excess - inheritedExcess) / 8 >= margin }
 
   /// What the writes in flight on this node may add; `nil` unless it evicts at a limit.
   var writeAllowance: Int? {
@@ -163,6 +177,7 @@ struct MemoryLimit {
     excess = limit.map { used - $0 } ?? -1
     leastExcess = wasFull ? max(min(excess, leastExcess), 0) : excess
     inheritedExcess = max(min(excess, inheritedExcess), 0)
+    self.canEvict = canEvict
     mustEvict = excess >= 0 && canEvict
     let asksOldLeaders = mustEvict && needsOldLeaders
     own = excess >= 0 && !canEvict ? .memory : isDiskFull ? .disk : asksOldLeaders ? .evicting : nil

@@ -91,6 +91,7 @@ final class MemoryManager: Feature {
     guard NoticeKind(of: notice) == .memory else {
       // Only a node whose eviction makes progress sends it.
       throttle.noteProgress(at: cluster.reactor.now)
+      if EvictionLag.isOverrun(notice) { throttle.noteOverrun() }
       return lag.receive(notice, from: peer, now: cluster.reactor.now)
     }
     state.value.receive(notice, from: peer, now: cluster.reactor.now)
@@ -130,7 +131,9 @@ final class MemoryManager: Feature {
     // A cache can stage any value that it could store.
     let overstaged = max(0, stagedBytes - (limit ?? 0))
     let growth = state.value.growth(ofEachOf: cluster.table.shards.count, used: used + overstaged)
-    for shard in cluster.localShards { shard.bound(growth: growth) }
+    let burst = state.value.burst(ofEachOf: cluster.table.shards.count, used: used + overstaged)
+    for shard in cluster.localShards { shard.bound(growth: growth, burst: burst) }
+    if state.value.isOverrun { throttle.noteOverrun() }
     splitting = cluster.host.held.filter {
       cluster.host.shard(UInt32($0))?.endWithLeftoverKeys != nil
     }
@@ -225,6 +228,8 @@ final class MemoryManager: Feature {
       sawEvictions: exchange(&sawEvictions, with: false))
     state.value.needsOldLeaders = evictor.hasOldLeader
     let lags = isLagging && now - evictor.progressAt < Self.stuckDelay
-    if let notice = lag.note(lags: lags, now: now) { cluster.host.remind(notice.rawSpan) }
+    if let notice = lag.note(lags: lags, isOverrun: state.value.isOverrun, now: now) {
+      cluster.host.remind(notice.rawSpan)
+    }
   }
 }

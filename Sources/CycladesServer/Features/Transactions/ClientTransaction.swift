@@ -38,6 +38,8 @@ final class ClientTransaction {
   private(set) var watchedCount = 0
   /// Whether one of its commands makes EXEC wait while CLIENT PAUSE holds back writes.
   var mayWrite = false
+  /// Whether one of its commands may add far more memory than it carries.
+  private(set) var amplifies = false
   /// The keys that its commands read, for CLIENT TRACKING.
   private(set) var reads: [[UInt8]] = []
   private var otherBytes = 0
@@ -78,6 +80,7 @@ final class ClientTransaction {
     if isAborted { return }
     builder.append(command, arguments, version, database: database)
     steps.append(.shard)
+    if command.amplifies || command.claimedByteCount(of: arguments) > 0 { amplifies = true }
   }
 
   /// Notes a key that a queued command reads.

@@ -59,6 +59,10 @@ final class Transactions: Feature {
     transactions[client.connection]?.mayWrite ?? false
   }
 
+  func amplifies(_ client: ClientConnection) -> Bool {
+    transactions[client.connection]?.amplifies ?? false
+  }
+
   /// MULTI
   func begin(for client: ClientConnection) { client.flags.insert(.multi) }
 
