@@ -187,6 +187,7 @@ let package = Package(
     core("Table", ["CCycladesXXHash"]),
     core("Shuffle", ["CCycladesXXHash"]),
     core("Rows"),
+    core("Columns", ["CCycladesBuffer", "CCycladesRows", "CCycladesShuffle"]),
     core("Replay"),
     core("Methods"),
     core("Types"),
@@ -286,8 +287,8 @@ let package = Package(
       "CycladesMapReduce",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
-        "CycladesSupport", "CCycladesShuffle", "CCycladesRows", zlib, zstd, archive, curl, pcre,
-        crypto, logging, deque,
+        "CycladesSupport", "CCycladesShuffle", "CCycladesRows", "CCycladesColumns", zlib, zstd,
+        archive, curl, pcre, crypto, logging, deque,
       ]),
     // Connects MapReduce to the store, so that neither has to import the other.
     library(

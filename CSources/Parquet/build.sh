@@ -21,7 +21,8 @@ else
   find "$wheel"-*.dist-info \( -name LICENSE.txt -o -name NOTICE.txt \) -exec cp {} "$folder" \;
 fi
 
-flags=(-O3 -DNDEBUG -fPIC -fvisibility=hidden -Wall -Wextra ${CYCLADES_STRICT:+-Werror} -I "$here/../Rows/include" "${@:3}")
+flags=(-O3 -DNDEBUG -fPIC -fvisibility=hidden -Wall -Wextra ${CYCLADES_STRICT:+-Werror}
+  -I "$here/../Rows/include" -I "$here/../Columns/include" "${@:3}")
 cd "$work"
 "${CC:-cc}" "${flags[@]}" -c "$here"/../Rows/{date,json,utf8}.c
 "${CXX:-c++}" -std=c++20 "${flags[@]}" -idirafter "$headers" -shared "$here/module.cc" ./*.o "${arrow[@]}" \

@@ -1,207 +1,316 @@
-// Values as the text that a table would have for them, so that jobs treat all formats alike.
-#include <arrow/util/decimal.h>
+// Pages as columns. libparquet verifies, decompresses and decodes them.
+#include "decoder.h"
 
-#include <algorithm>
-#include <charconv>
-#include <cmath>
-#include <cstring>
+#include <parquet/encoding.h>
 
-#include "module.h"
+#include <atomic>
+
+#include "widen.h"
 
 namespace cyclades {
+
+LeafDecoder::LeafDecoder(parquet::RowGroupReader &group, const Field &leaf, arrow::MemoryPool *from)
+  : field(leaf), descriptor(group.metadata()->schema()->Column(leaf.first_leaf)), pool(from),
+    pages(group.GetColumnPageReader(leaf.first_leaf)) {}
+
+int LeafDecoder::available() {
+  while (levels_left == 0) {
+    page.reset();
+    page = pages->NextPage();
+    if (!page) break;
+    if (page->type() == parquet::PageType::DICTIONARY_PAGE) {
+      const auto &dictionary = static_cast<const parquet::DictionaryPage &>(*page);
+      bool is_plain = dictionary.encoding() == Encoding::PLAIN
+        || dictionary.encoding() == Encoding::PLAIN_DICTIONARY;
+      if (!is_plain || dictionary.num_values() < 0) fail("its dictionary is corrupt");
+      set_dictionary(dictionary.num_values(), text_of(page->data(), page->size()));
+    } else {
+      begin_data_page();
+    }
+  }
+  return levels_left;
+}
+
+// Whether run-length encoded levels begin with `count` times `level`.
+static bool is_one_run(std::string_view levels, int count, int16_t level) {
+  uint64_t header = 0;
+  for (size_t i = 0; i < 5 && i + 1 < levels.size(); i++) {
+    header |= uint64_t(levels[i] & 127) << 7 * i;
+    if (levels[i] & 128) continue;
+    return header == 2 * uint64_t(count) && uint8_t(levels[i + 1]) == level;
+  }
+  return false;
+}
+
+void LeafDecoder::begin_data_page() {
+  const auto &header = static_cast<const parquet::DataPage &>(*page);
+  const int count = header.num_values();
+  if (count < 0) fail("a page header is corrupt");
+  if (count == 0) return;
+  std::string_view data = text_of(page->data(), page->size());
+  auto cut = [&](int length) {
+    if (size_t(length) > data.size()) fail("the levels of a page are corrupt");
+    return std::exchange(data, data.substr(length)).substr(0, length);
+  };
+  // Both return whether all levels are known to be `most`.
+  auto begin_v1 = [&](parquet::LevelDecoder &decoder, int16_t most, Encoding::type encoding) {
+    if (most == 0) return true;
+    auto levels = cut(decoder.SetData(encoding, most, count, bytes_of(data), int(data.size())));
+    return encoding == Encoding::RLE && is_one_run(levels.substr(4), count, most);
+  };
+  auto begin_v2 = [&](parquet::LevelDecoder &decoder, int16_t most, int length) {
+    auto levels = cut(length);
+    if (most == 0) return true;
+    decoder.SetDataV2(length, most, count, bytes_of(levels));
+    return is_one_run(levels, count, most);
+  };
+  const int16_t depth = descriptor->max_repetition_level();
+  if (page->type() == parquet::PageType::DATA_PAGE) {
+    const auto &v1 = static_cast<const parquet::DataPageV1 &>(header);
+    begin_v1(repetition_decoder, depth, v1.repetition_level_encoding());
+    is_full = begin_v1(definition_decoder, field.definition, v1.definition_level_encoding());
+  } else {
+    const auto &v2 = static_cast<const parquet::DataPageV2 &>(header);
+    begin_v2(repetition_decoder, depth, v2.repetition_levels_byte_length());
+    is_full = begin_v2(definition_decoder, field.definition, v2.definition_levels_byte_length());
+  }
+  set_values(header.encoding(), count, data);
+  levels_left = count;
+}
+
+int LeafDecoder::decode(int levels) {
+  int count = levels;
+  if (descriptor->max_repetition_level() > 0) {
+    if (repetition_decoder.Decode(levels, repetitions.resize(levels)) != levels) fail_short();
+  }
+  if (!is_full) {
+    if (definition_decoder.Decode(levels, definitions.resize(levels)) != levels) fail_short();
+    count = int(std::count(definitions.data(), definitions.data() + levels, field.definition));
+  }
+  if (count > 0 && field.type.kind == CYC_TYPE_NULL) fail("its type is null, but it has values");
+  decode_values(count);
+  levels_left -= levels;
+  return count;
+}
+
 namespace {
 
-// Writes one value after another. Strings stay in their page.
-struct Printer {
-  static constexpr size_t value_bytes = 80;
+// From far above the numbers that the rest of the process may give to dictionaries.
+std::atomic<uint64_t> next_dictionary = uint64_t(1) << 62;
 
-  cyc_parquet_column type;
-  int fixed_length;
-  bool is_uuid, is_binary;
-  char *at = nullptr;
+template <typename T> constexpr bool is_byte_array = requires(T value) { value.ptr; };
 
-  cyc_cell cell(const char *start, char *end, uint32_t flags) {
-    at = end;
-    return {reinterpret_cast<const uint8_t *>(start), uint32_t(end - start), flags};
-  }
+template <typename Physical> class TypedLeafDecoder final : public LeafDecoder {
+  using T = typename Physical::c_type;
 
-  cyc_cell word(std::string_view text, uint32_t flags) {
-    return cell(at, std::copy(text.begin(), text.end(), at), flags);
-  }
+public:
+  TypedLeafDecoder(parquet::RowGroupReader &group, const Field &leaf, arrow::MemoryPool *from)
+    : LeafDecoder(group, leaf, from), arena(from) {}
 
-  // From the last digit to the first, so that they need not be counted.
-  cyc_cell decimal(uint64_t magnitude, bool is_negative, int scale) {
-    char *end = at + 22, *start = end;
-    for (int i = 0; i < scale; i++, magnitude /= 10) *--start = char('0' + magnitude % 10);
-    if (scale > 0) *--start = '.';
-    do *--start = char('0' + magnitude % 10);
-    while ((magnitude /= 10) != 0);
-    if (is_negative) *--start = '-';
-    return cell(start, end, CYC_CELL_JSON);
-  }
-
-  cyc_cell decimal(int64_t value) {
-    auto mantissa = reinterpret_cast<const uint8_t *>(value);
-    if (is_binary) return {mantissa, uint32_t(type.scale), CYC_CELL_BINARY};
-    return decimal(value < 0 ? -uint64_t(value) : uint64_t(value), value < 0, type.scale);
-  }
-
-  [[gnu::noinline]] cyc_cell decimal(const uint8_t *bytes, uint32_t length) {
-    if (length > 0 && length <= 16 && type.scale <= 18) {
-      __int128 value = int8_t(bytes[0]);
-      for (uint32_t i = 1; i < length; i++) value = value * 256 + bytes[i];
-      if (value == int64_t(value)) return decimal(int64_t(value));
+  int fitting(int count, [[maybe_unused]] int64_t bytes) override {
+    if constexpr (is_byte_array<T>) {
+      if (field.layout() != CYC_BYTES) return count;
+      if (has_codes() && int64_t(longest_entry) * count <= bytes) return count;
+      bool is_plain = decoder == direct.get() && decoder->encoding() == Encoding::PLAIN;
+      if (is_plain && std::ssize(page_values) <= bytes) return count;
+      const Widener widen = widener(0, 0, {});
+      for (int i = 0; i < count; i++) {
+        bytes -= std::ssize(
+          has_codes() ? text_at(dictionary, codes[taken + i]) : widen.text(values[taken + i]));
+        if (bytes < 0) return i;
+      }
     }
-    PARQUET_ASSIGN_OR_THROW(auto value, arrow::Decimal256::FromBigEndian(bytes, int32_t(length)));
-    std::string text = value.ToIntegerString();
-    size_t sign = text[0] == '-', scale = size_t(type.scale);
-    if (text.size() - sign <= scale) text.insert(sign, scale + 1 + sign - text.size(), '0');
-    if (scale > 0) text.insert(text.size() - scale, ".");
-    return word(text, CYC_CELL_JSON);
+    return count;
   }
 
-  [[gnu::noinline]] cyc_cell instant(int64_t seconds, int64_t nanoseconds) {
-    cyc_date date = {};
-    date.seconds = seconds - (nanoseconds < 0);
-    date.nanoseconds = uint32_t(nanoseconds < 0 ? nanoseconds + 1'000'000'000 : nanoseconds);
-    date.precision = type.kind == CYC_TYPE_DATE ? CYC_DATE_DAY : CYC_DATE_SECOND;
-    date.decimals = nanoseconds == 0 ? 0 : nanoseconds % 1000 == 0 ? 6 : 9;
-    date.zone = type.is_utc && type.kind == CYC_TYPE_TIMESTAMP ? CYC_ZONE_Z : 0;
-    uint32_t length = cyc_date_write(date, reinterpret_cast<uint8_t *>(at));
-    if (length == 0) throw std::runtime_error("a date is outside the years 0 to 9999");
-    if (type.kind != CYC_TYPE_TIME) return cell(at, at + length, 0);
-    return seconds == 86400 ? word("24:00:00", 0) : cell(at + 11, at + length, 0);
-  }
-
-  cyc_cell print(bool value) { return word(value ? "true" : "false", CYC_CELL_JSON); }
-
-  template <std::signed_integral Integer> cyc_cell print(Integer value) {
-    switch (type.kind) {
-    case CYC_TYPE_UNSIGNED: return decimal(std::make_unsigned_t<Integer>(value), false, 0);
-    case CYC_TYPE_DATE: return instant(int64_t(value) * 86400, 0);
-    case CYC_TYPE_TIME:
-    case CYC_TYPE_TIMESTAMP: {
-      int64_t unit = power_of_ten(type.scale);
-      return instant(value / unit, value % unit * (1'000'000'000 / unit));
-    }
-    default: return decimal(value);
+  cyc_column take(int count, int room, cyc_parquet_memory memory) override {
+    const Widener widen = widener(count, room, memory);
+    const int first = std::exchange(taken, taken + count);
+    if constexpr (!is_byte_array<T>) {
+      return widen(values.data() + first);
+    } else {
+      if (!has_codes()) return widen(values.data() + first, page_values);
+      auto look_up = [&]<typename Out>(Out *entries) {
+        return widen.map<Out>(codes.data() + first, [=](int32_t code) { return entries[code]; });
+      };
+      if (dictionary.layout == CYC_EXACT) return look_up(static_cast<Exact *>(dictionary.values));
+      if (dictionary.layout == CYC_FLOAT) return look_up(static_cast<double *>(dictionary.values));
+      cyc_column column = dictionary;
+      column.codes = allocate<int32_t>(memory, room);
+      std::copy_n(codes.data() + first, count, column.codes);
+      return column;
     }
   }
 
-  // The shortest digits that read back as the value, with an exponent where Python has one.
-  template <std::floating_point Float> cyc_cell print(Float value) {
-    if (std::isnan(value)) return word("NaN", 0);
-    if (std::isinf(value)) return word(value < 0 ? "-inf" : "inf", 0);
-    bool is_fixed = value == 0 || (std::abs(value) >= 1e-4 && std::abs(value) < 1e16);
-    auto format = is_fixed ? std::chars_format::fixed : std::chars_format::scientific;
-    char *end = std::to_chars(at, at + value_bytes, value, format).ptr;
-    if (is_fixed && value == std::trunc(value)) end = std::copy_n(".0", 2, end);
-    return cell(at, end, CYC_CELL_JSON);
+private:
+  Widener widener(int count, int room, cyc_parquet_memory memory) const {
+    return {field, descriptor->type_length(), count, room, memory};
   }
 
-  cyc_cell print(parquet::Int96 value) {
-    int64_t time, day = int64_t(value.value[2]) - parquet::kJulianToUnixEpochDays;
-    std::memcpy(&time, &value, sizeof time);
-    return instant(day * 86400 + time / 1'000'000'000, time % 1'000'000'000);
-  }
+  bool has_codes() const { return decoder == indexed.get() && dictionary.entries > 0; }
 
-  cyc_cell print(parquet::ByteArray value) {
-    if (type.kind == CYC_TYPE_DECIMAL) return decimal(value.ptr, value.len);
-    if (value.len == 0) return word("", 0);
-    bool is_ascii =
-      value.len <= 3 && (value.ptr[0] | value.ptr[value.len / 2] | value.ptr[value.len - 1]) < 128;
-    return {value.ptr, value.len, is_ascii ? 0 : cyc_cell_flags(value.ptr, value.len)};
-  }
-
-  cyc_cell print(parquet::FixedLenByteArray value) {
-    if (!is_uuid) return print(parquet::ByteArray(uint32_t(fixed_length), value.ptr));
-    char *end = at;
-    for (int i = 0; i < 32; i++) {
-      if (i >= 8 && i <= 20 && i % 4 == 0) *end++ = '-';
-      *end++ = "0123456789abcdef"[value.ptr[i / 2] >> (i % 2 == 0 ? 4 : 0) & 15];
+  // Byte arrays are widened once. Numbers stay narrow, so that more of them stay in the cache.
+  void set_dictionary(int count, std::string_view data) override {
+    if (indexed) fail("it has two dictionaries");
+    auto plain = parquet::MakeTypedDecoder<Physical>(Encoding::PLAIN, descriptor, pool);
+    plain->SetData(count, bytes_of(data), int(data.size()));
+    indexed = parquet::MakeDictDecoder<Physical>(descriptor, pool);
+    if constexpr (is_byte_array<T>) {
+      Array<T> entries(pool);
+      if (plain->Decode(entries.resize(count), count) != count) fail("its dictionary is corrupt");
+      dictionary = widener(count, count, arena.reset())(entries.data(), data);
+      dictionary.entries = count;
+      dictionary.dictionary = next_dictionary++;
+      for (int i = 0; dictionary.offsets && i < count; i++) {
+        longest_entry = std::max(longest_entry, text_at(dictionary, i).size());
+      }
+    } else {
+      indexed->SetDict(plain.get());
     }
-    return cell(at, end, 0);
   }
+
+  void set_values(Encoding::type encoding, int count, std::string_view data) override {
+    if (encoding == Encoding::RLE_DICTIONARY || encoding == Encoding::PLAIN_DICTIONARY) {
+      if (!indexed) fail("its dictionary is missing");
+      decoder = indexed.get();
+    } else {
+      if (!direct || direct->encoding() != encoding) {
+        direct = parquet::MakeTypedDecoder<Physical>(encoding, descriptor, pool);
+      }
+      if (!direct) fail("a page has an encoding that its type cannot have");
+      decoder = direct.get();
+    }
+    decoder->SetData(count, bytes_of(data), int(data.size()));
+    page_values = data;
+  }
+
+  void decode_values(int count) override {
+    taken = 0;
+    if (count == 0) return;
+    if (!is_byte_array<T> || decoder != indexed.get()) {
+      if (decoder->Decode(values.resize(count), count) != count) fail_short();
+      return;
+    }
+    int32_t *out = codes.resize(count);
+    if (indexed->DecodeIndices(count, out) != count) fail_short();
+    uint32_t outside = 0;
+    for (int i = 0; i < count; i++) outside |= uint32_t(out[i]) >= dictionary.entries;
+    if (outside) fail("an index is outside its dictionary");
+  }
+
+  std::unique_ptr<parquet::DictDecoder<Physical>> indexed;
+  std::unique_ptr<parquet::TypedDecoder<Physical>> direct;
+  parquet::TypedDecoder<Physical> *decoder = nullptr;
+  std::string_view page_values;
+  Arena arena;
+  cyc_column dictionary = {};
+  size_t longest_entry = 0;
+  Array<T> values;
+  Array<int32_t> codes;
+  int taken = 0;
 };
 
-template <typename Physical> class TypedDecoder final : public Decoder {
-public:
-  TypedDecoder(
-    std::shared_ptr<parquet::ColumnReader> column, cyc_parquet_column type, int batch, bool binary)
-    : reader(std::static_pointer_cast<parquet::TypedColumnReader<Physical>>(column)),
-      format{type, column->descr()->type_length(), column->descr()->logical_type()->is_UUID(),
-        binary},
-      present(column->descr()->max_definition_level()), levels(size_t(batch)),
-      values(new typename Physical::c_type[levels.size()]),
-      text(levels.size() * Printer::value_bytes + CYC_ROWS_SLACK) {}
+template <typename Body> auto with_physical(Type::type type, Body body) {
+  switch (type) {
+  case Type::BOOLEAN: return body(parquet::BooleanType{});
+  case Type::INT32: return body(parquet::Int32Type{});
+  case Type::INT64: return body(parquet::Int64Type{});
+  case Type::INT96: return body(parquet::Int96Type{});
+  case Type::FLOAT: return body(parquet::FloatType{});
+  case Type::DOUBLE: return body(parquet::DoubleType{});
+  case Type::BYTE_ARRAY: return body(parquet::ByteArrayType{});
+  case Type::FIXED_LEN_BYTE_ARRAY: return body(parquet::FLBAType{});
+  default: fail("its physical type is unknown");
+  }
+}
 
-  // A batch ends with its page, which the next batch replaces.
-  int ready() override {
-    if (row < rows) return rows - row;
-    int64_t count = 0;
-    auto start = levels.begin();
-    rows = int(reader->ReadBatch(std::ssize(levels), levels.data(), nullptr, values.get(), &count));
-    if (rows <= 0 || count != (present == 0 ? rows : std::count(start, start + rows, present))) {
-      throw std::runtime_error("it has fewer values than the file has rows");
+// A batch ends with its page.
+class FlatDecoder final : public Decoder {
+public:
+  FlatDecoder(parquet::RowGroupReader &group, const Field &field, arrow::MemoryPool *pool)
+    : leaf(LeafDecoder::make(group, field, pool)), present(field.definition) {}
+
+  int available() override { return next < end ? end - next : leaf->available(); }
+
+  int prepare(int rows, int64_t bytes) override {
+    if (next == end) {
+      has_nulls = leaf->decode(rows) < rows;
+      next = 0;
+      end = rows;
     }
-    row = 0, value = values.get();
+    int count = values_in(rows);
+    for (int most = leaf->fitting(count, bytes); count > most && rows > 1;) {
+      count -= is_present(--rows);
+    }
     return rows;
   }
 
-  [[gnu::flatten]] uint32_t take(int count, cyc_cell *cells, size_t stride) override {
-    // Local copies, which stores of characters cannot alias.
-    Printer printer = format;
-    printer.at = text.data();
-    const auto *next = value;
-    const int16_t *level = levels.data() + row, wanted = present;
-    uint32_t flags = 0;
-    auto print_all = [&](auto print) {
-      for (int i = 0; i < count; i++, cells += stride) {
-        cyc_cell cell = level[i] == wanted ? print(*next++) : printer.word("", CYC_CELL_JSON);
-        *cells = cell, flags |= cell.flags;
-      }
-    };
-    bool is_signed = format.type.kind == CYC_TYPE_INTEGER || format.type.kind == CYC_TYPE_DECIMAL;
-    if constexpr (std::signed_integral<typename Physical::c_type>) {
-      if (is_signed) print_all([&](int64_t number) { return printer.decimal(number); });
-    } else {
-      is_signed = false;
+  cyc_column take(int rows, cyc_parquet_memory memory) override {
+    int count = values_in(rows);
+    cyc_column column = leaf->take(count, rows, memory);
+    if (count < rows) {
+      column.validity = bitmap(memory, rows, [&](int row) { return is_present(row); });
+      insert_nulls(column, count, rows);
     }
-    if (!is_signed) print_all([&](auto other) { return printer.print(other); });
-    row += count, value = next;
-    return flags;
+    next += rows;
+    return column;
   }
 
-  bool is_done() override { return row == rows && !reader->HasNext(); }
-
 private:
-  std::shared_ptr<parquet::TypedColumnReader<Physical>> reader;
-  const Printer format;
+  bool is_present(int row) const { return leaf->definition(next + row) == present; }
+
+  int values_in(int rows) const {
+    int count = rows;
+    for (int row = 0; has_nulls && row < rows; row++) count -= !is_present(row);
+    return count;
+  }
+
+  static void insert_nulls(const cyc_column column, int count, int rows) {
+    auto spread = [&](auto *values) {
+      for (int row = rows - 1; row >= count; row--) {
+        values[row] = cyc_is_valid(&column, row) ? values[--count] : 0;
+      }
+    };
+    if (column.layout == CYC_EXACT) return spread(static_cast<Exact *>(column.values));
+    if (column.layout == CYC_FLOAT) return spread(static_cast<double *>(column.values));
+    if (column.codes) return spread(column.codes);
+    for (int row = rows - 1; row >= count; row--) {
+      column.offsets[row + 1] = column.offsets[count];
+      count -= cyc_is_valid(&column, row);
+    }
+  }
+
+  std::unique_ptr<LeafDecoder> leaf;
   const int16_t present;
-  std::vector<int16_t> levels;
-  std::unique_ptr<typename Physical::c_type[]> values;
-  std::vector<char> text;
-  const typename Physical::c_type *value = nullptr;
-  int row = 0, rows = 0;
+  int next = 0, end = 0;
+  bool has_nulls = false;
 };
 
 } // namespace
 
-std::unique_ptr<Decoder> make_decoder(
-  std::shared_ptr<parquet::ColumnReader> reader, cyc_parquet_column type, int batch, bool binary) {
-  auto make = [&](auto physical) -> std::unique_ptr<Decoder> {
-    return std::make_unique<TypedDecoder<decltype(physical)>>(reader, type, batch, binary);
-  };
-  switch (reader->type()) {
-  case parquet::Type::BOOLEAN: return make(parquet::BooleanType{});
-  case parquet::Type::INT32: return make(parquet::Int32Type{});
-  case parquet::Type::INT64: return make(parquet::Int64Type{});
-  case parquet::Type::INT96: return make(parquet::Int96Type{});
-  case parquet::Type::FLOAT: return make(parquet::FloatType{});
-  case parquet::Type::DOUBLE: return make(parquet::DoubleType{});
-  case parquet::Type::BYTE_ARRAY: return make(parquet::ByteArrayType{});
-  default: return make(parquet::FLBAType{});
-  }
+std::unique_ptr<LeafDecoder> LeafDecoder::make(
+  parquet::RowGroupReader &group, const Field &field, arrow::MemoryPool *pool) {
+  if (field.type.kind == CYC_TYPE_UNSUPPORTED) fail("its decimals have too many digits");
+  auto type = group.metadata()->schema()->Column(field.first_leaf)->physical_type();
+  return with_physical(type, [&]<typename Physical>(Physical) -> std::unique_ptr<LeafDecoder> {
+    return std::make_unique<TypedLeafDecoder<Physical>>(group, field, pool);
+  });
+}
+
+std::unique_ptr<Decoder> make_flat_decoder(
+  parquet::RowGroupReader &group, const Field &field, arrow::MemoryPool *pool) {
+  return std::make_unique<FlatDecoder>(group, field, pool);
+}
+
+cyc_column bounds_of(
+  const parquet::Statistics &statistics, const Field &field, cyc_parquet_memory memory) {
+  return with_physical(statistics.physical_type(), [&]<typename Physical>(Physical) {
+    const auto &typed = static_cast<const parquet::TypedStatistics<Physical> &>(statistics);
+    const typename Physical::c_type bounds[] = {typed.min(), typed.max()};
+    const Widener widen{field, statistics.descr()->type_length(), 2, 2, memory};
+    if constexpr (is_byte_array<typename Physical::c_type>) return widen(bounds, {});
+    else return widen(bounds);
+  });
 }
 
 } // namespace cyclades

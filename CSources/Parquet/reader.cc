@@ -3,9 +3,7 @@
 #include <arrow/io/interfaces.h>
 #include <arrow/memory_pool.h>
 
-#include <algorithm>
-
-#include "module.h"
+#include "decoder.h"
 
 namespace cyclades {
 
@@ -60,147 +58,218 @@ struct Source final : arrow::io::RandomAccessFile {
   }
 };
 
-} // namespace cyclades
-
-struct cyc_parquet_reader {
-  struct Column {
-    std::string name;
-    cyc_parquet_column type;
-    int leaf;
-  };
-  // A column that is asked for twice is decoded once, at its `first` place.
-  struct Selected {
-    int32_t column;
-    size_t first;
-    std::unique_ptr<cyclades::Decoder> decoder;
-  };
-
-  cyclades::LimitedPool pool;
-  std::unique_ptr<parquet::ParquetFileReader> file;
-  std::vector<Column> columns;
-  std::vector<int64_t> row_counts;
-  std::vector<Selected> selected;
-  std::vector<cyc_cell> cells;
-  int64_t rows_left = 0;
-  int batch = 0;
-
-  cyc_parquet_reader(cyc_parquet_source read, void *context, int64_t size, int64_t memory)
-    : pool(memory) {
-    auto source = std::make_shared<cyclades::Source>();
-    source->read = read, source->context = context, source->pool = &pool, source->size = size;
+class Reader {
+public:
+  Reader(cyc_parquet_source read, void *context, int64_t size, int64_t memory) : pool(memory) {
+    source->read = read;
+    source->context = context;
+    source->pool = &pool;
+    source->size = size;
     parquet::ReaderProperties properties(&pool);
     properties.enable_buffered_stream();
     properties.set_buffer_size(256 << 10);
     properties.set_page_checksum_verification(true);
     file = parquet::ParquetFileReader::Open(source, properties);
-    list_columns();
-    int64_t left = file->metadata()->num_rows();
-    for (int group = 0; group < file->metadata()->num_row_groups() && left >= 0; group++) {
-      auto metadata = file->metadata()->RowGroup(group);
-      int64_t rows = row_counts.emplace_back(metadata->num_rows());
-      left = rows < 0 || rows > metadata->ColumnChunk(0)->num_values() ? -1 : left - rows;
-    }
-    if (left != 0) throw std::runtime_error("its counts of rows disagree");
+    fields = fields_of(*file->metadata());
+    for (const Field &field : fields) add_column(field, field.name, false);
+    count_rows();
   }
 
-  void list_columns() {
-    const parquet::SchemaDescriptor &schema = *file->metadata()->schema();
-    for (int leaf = 0; leaf < schema.num_columns(); leaf++) {
-      const auto *root = schema.GetColumnRoot(leaf);
-      if (root->is_group() && (leaf == 0 || schema.GetColumnRoot(leaf - 1) != root)) {
-        columns.push_back({root->name(), {nullptr, CYC_TYPE_NESTED, 0, 0, false, false}, leaf});
-      }
-      cyc_parquet_column type = cyclades::type_of(*schema.Column(leaf));
-      type.is_member = root->is_group();
-      columns.push_back({schema.Column(leaf)->path()->ToDotString(), type, leaf});
-    }
-    for (Column &column : columns) column.type.name = column.name.c_str();
+  const cyc_parquet_column *column(size_t index) const {
+    return index < columns.size() ? &columns[index].exported : nullptr;
   }
 
-  cyc_parquet_range chunk(int group, size_t column) {
+  const std::vector<int64_t> &group_rows() const { return row_counts; }
+
+  cyc_parquet_range chunk(int group, int column) const {
+    const Field &field = column_at(column).field;
     auto rows = file->metadata()->RowGroup(group);
-    auto chunk = rows->ColumnChunk(columns.at(column).leaf);
-    int64_t start = chunk->data_page_offset();
-    if (chunk->has_dictionary_page() && chunk->dictionary_page_offset() > 0) {
-      start = std::min(start, chunk->dictionary_page_offset());
+    int64_t first = INT64_MAX, end = 0;
+    for (int leaf = field.first_leaf; leaf < field.end_leaf; leaf++) {
+      auto chunk = rows->ColumnChunk(leaf);
+      int64_t start = chunk->data_page_offset(), length = chunk->total_compressed_size();
+      if (chunk->has_dictionary_page() && chunk->dictionary_page_offset() > 0) {
+        start = std::min(start, chunk->dictionary_page_offset());
+      }
+      if (start < 0 || length < 0 || length > source->size - start) {
+        fail("a column chunk lies outside the file");
+      }
+      first = std::min(first, start);
+      end = std::max(end, start + length);
     }
-    return {start, chunk->total_compressed_size()};
+    return {first, end - first};
+  }
+
+  cyc_parquet_statistics statistics(int group, int column, cyc_parquet_memory memory) const {
+    const Field &field = column_at(column).field;
+    cyc_parquet_statistics result = {field.definition == 0 ? 0 : -1, false, {}};
+    if (field.is_nested()) return result;
+    auto rows = file->metadata()->RowGroup(group);
+    auto chunk = rows->ColumnChunk(field.first_leaf);
+    // libparquet withholds them for unknown sort orders and the writers that it knows as faulty.
+    auto stored = chunk->statistics();
+    if (!stored) return result;
+    // Writers differ on whether a null struct counts for its members.
+    if (field.definition > 0 && !column_at(column).exported.is_member && stored->HasNullCount()
+      && stored->null_count() >= 0 && stored->null_count() <= rows->num_rows()) {
+      result.nulls = stored->null_count();
+    }
+    if (!stored->HasMinMax() || !has_sound_order(field, *stored->descr())) return result;
+    result.bounds = bounds_of(*stored, field, memory);
+    result.has_bounds = is_ascending(result.bounds);
+    return result;
   }
 
   void begin(int group, const int32_t *wanted, int count) {
     selected.clear();
-    rows_left = row_counts.at(size_t(group));
-    // The cells of a batch stay in the processor's cache.
-    batch = std::clamp(4096 / std::max(1, count), 16, 512);
-    cells.resize(size_t(batch) * size_t(count) + 1);
-    for (int i = 0; i < count; i++) {
-      size_t first = size_t(std::find(wanted, wanted + i, wanted[i]) - wanted);
-      int32_t index = wanted[i] & ~CYC_PARQUET_BINARY;
-      selected.push_back({index, first, nullptr});
-      if (wanted[i] < 0 || first != size_t(i)) continue;
-      const Column &column = columns.at(size_t(index));
-      selected.back().decoder = cyclades::in_column(column.name, [&] {
-        auto reader = file->RowGroup(group)->Column(column.leaf);
-        return cyclades::make_decoder(reader, column.type, batch, index != wanted[i]);
+    rows_left = row_counts.at(group);
+    if (rows_left == 0) return;
+    auto rows = file->RowGroup(group);
+    int byte_columns = 0;
+    for (int place = 0; place < count; place++) {
+      if (wanted[place] < 0) continue;
+      const Column &column = column_at(wanted[place]);
+      const Field &field = column.field;
+      int first = int(std::find(wanted, wanted + place, wanted[place]) - wanted);
+      selected.push_back({&column, place, first, nullptr});
+      byte_columns += field.layout() == CYC_BYTES;
+      if (first != place) continue;
+      selected.back().decoder = in_column(column.name, [&] {
+        if (!field.is_nested()) return make_flat_decoder(*rows, field, &pool);
+        return make_nested_decoder(*rows, field, &pool, wanted[place] & CYC_PARQUET_JSON);
       });
     }
+    column_bytes = batch_bytes / std::max(1, byte_columns);
+  }
+
+  int next(int limit, cyc_parquet_memory memory, cyc_column *out) {
+    int rows = int(std::min<int64_t>(rows_left, limit));
+    for_each_decoder([&](Selected &one) {
+      int available = one.decoder->available();
+      if (available == 0 && rows_left > 0) fail_short();
+      if (available > 0 && rows_left == 0) fail("it has more values than rows");
+      rows = std::min(rows, available);
+    });
+    if (rows == 0) return 0;
+    const int most = rows;
+    for_each_decoder(
+      [&](Selected &one) { rows = std::min(rows, one.decoder->prepare(most, column_bytes)); });
+    for_each_decoder([&](Selected &one) { out[one.place] = one.decoder->take(rows, memory); });
+    for (const Selected &one : selected) out[one.place] = out[one.first];
+    rows_left -= rows;
+    return rows;
+  }
+
+private:
+  static constexpr int64_t batch_bytes = 4 << 20;
+
+  struct Column {
+    const Field &field;
+    std::string name, detail;
+    cyc_parquet_column exported;
+  };
+  // A column that is asked for twice is decoded once, at its `first` place.
+  struct Selected {
+    const Column *column;
+    int place, first;
+    std::unique_ptr<Decoder> decoder;
+  };
+
+  const Column &column_at(int index) const { return columns.at(index & ~CYC_PARQUET_JSON); }
+
+  void add_column(const Field &field, const std::string &name, bool is_member) {
+    Column &column = columns.emplace_back(Column{field, name, detail_of(field), {}});
+    cyc_type type = field.is_nested() ? cyc_type{CYC_TYPE_NESTED, 0, 0, false} : field.type;
+    column.exported = {
+      column.name.c_str(), type, field.zone.c_str(), column.detail.c_str(), is_member};
+    if (field.form != Field::structure) return;
+    for (const Field &member : field.children) add_column(member, name + '.' + member.name, true);
+  }
+
+  void count_rows() {
+    const parquet::FileMetaData &footer = *file->metadata();
+    Exact total = 0;
+    bool agree = true;
+    for (int group = 0; group < footer.num_row_groups(); group++) {
+      auto metadata = footer.RowGroup(group);
+      int64_t rows = row_counts.emplace_back(metadata->num_rows());
+      agree &= rows >= 0 && rows <= metadata->ColumnChunk(0)->num_values();
+      total += rows;
+    }
+    // Early versions of parquet-rs left the total at 0.
+    agree &= total == footer.num_rows() || (footer.num_rows() == 0 && total <= INT64_MAX);
+    if (!agree) fail("its counts of rows disagree");
+  }
+
+  bool has_sound_order(const Field &field, const parquet::ColumnDescriptor &column) const {
+    const int kind = field.type.kind;
+    const Type::type physical = column.physical_type();
+    const bool is_bytes = physical == Type::BYTE_ARRAY || physical == Type::FIXED_LEN_BYTE_ARRAY;
+    if (kind == CYC_TYPE_NULL || kind == CYC_TYPE_UNSUPPORTED || physical == Type::INT96) {
+      return false;
+    }
+    if (kind == CYC_TYPE_DECIMAL && is_bytes) {
+      // Arrow compared these byte by byte before version 4.
+      const parquet::ApplicationVersion &writer = file->metadata()->writer_version();
+      bool is_faulty = writer.application_.starts_with("parquet-cpp") && writer.version.major < 4;
+      if (is_faulty || physical == Type::BYTE_ARRAY || field.layout() == CYC_BYTES) return false;
+    }
+    // Without a declared order, values were compared as signed.
+    auto order = column.column_order().get_order();
+    return order == parquet::ColumnOrder::TYPE_DEFINED_ORDER
+      || (order == parquet::ColumnOrder::UNDEFINED && !is_bytes && kind != CYC_TYPE_UNSIGNED);
+  }
+
+  // False for NaN.
+  static bool is_ascending(const cyc_column &bounds) {
+    auto compare = [](const auto *values) { return values[0] <= values[1]; };
+    if (bounds.layout == CYC_EXACT) return compare(static_cast<Exact *>(bounds.values));
+    if (bounds.layout == CYC_FLOAT) return compare(static_cast<double *>(bounds.values));
+    return text_at(bounds, 0) <= text_at(bounds, 1);
   }
 
   template <typename Body> void for_each_decoder(Body body) {
     for (Selected &one : selected) {
-      if (one.decoder) cyclades::in_column(columns[size_t(one.column)].name, [&] { body(one); });
+      if (one.decoder) in_column(one.column->name, [&] { body(one); });
     }
   }
 
-  int next(uint32_t &flags) {
-    int rows = int(std::min<int64_t>(rows_left, batch));
-    for_each_decoder([&](Selected &one) {
-      if (rows > 0) rows = std::min(rows, one.decoder->ready());
-      else if (!one.decoder->is_done()) throw std::runtime_error("it has more values than rows");
-    });
-    const size_t width = selected.size();
-    flags = 0;
-    for_each_decoder(
-      [&](Selected &one) { flags |= one.decoder->take(rows, &cells[one.first], width); });
-    static const uint8_t nothing[CYC_ROWS_SLACK] = {};
-    for (size_t i = 0; i < width; i++) {
-      for (size_t at = 0; !selected[i].decoder && at < size_t(rows) * width; at += width) {
-        cells[at + i] = selected[i].column < 0 ? cyc_cell{nothing, 0, CYC_CELL_JSON}
-                                               : cells[at + selected[i].first];
-      }
-    }
-    rows_left -= rows;
-    return rows;
-  }
+  LimitedPool pool;
+  std::shared_ptr<Source> source = std::make_shared<Source>();
+  std::unique_ptr<parquet::ParquetFileReader> file;
+  std::vector<Field> fields;
+  std::deque<Column> columns;
+  std::vector<int64_t> row_counts;
+  std::vector<Selected> selected;
+  int64_t rows_left = 0, column_bytes = 0;
+};
+
+} // namespace cyclades
+
+struct cyc_parquet_reader : cyclades::Reader {
+  using Reader::Reader;
 };
 
 void cyclades::add_reader(cyc_parquet &module) {
-  using Reader = cyc_parquet_reader;
+  using Handle = cyc_parquet_reader;
   module.open = [](cyc_parquet_source source, void *context, int64_t size, int64_t memory) {
-    return guarded<Reader *>(nullptr, [&] { return new Reader(source, context, size, memory); });
+    return guarded<Handle *>(nullptr, [&] { return new Handle(source, context, size, memory); });
   };
-  module.close = [](Reader *reader) { delete reader; };
-  module.column = [](Reader *reader, int32_t index) -> const cyc_parquet_column * {
-    return index < std::ssize(reader->columns) ? &reader->columns[size_t(index)].type : nullptr;
+  module.close = [](Handle *reader) { delete reader; };
+  module.column = [](Handle *reader, int32_t index) { return reader->column(index); };
+  module.group_count = [](Handle *reader) { return int32_t(reader->group_rows().size()); };
+  module.row_count = [](Handle *reader, int32_t group) { return reader->group_rows()[group]; };
+  module.chunk = [](Handle *reader, int32_t group, int32_t column, cyc_parquet_range *range) {
+    return succeeds([&] { *range = reader->chunk(group, column); });
   };
-  module.group_count = [](Reader *reader) { return int32_t(reader->row_counts.size()); };
-  module.row_count = [](Reader *reader, int32_t group) {
-    return reader->row_counts[size_t(group)];
+  module.statistics = [](Handle *reader, int32_t group, int32_t column, cyc_parquet_memory memory) {
+    return guarded<cyc_parquet_statistics>(
+      {-1, false, {}}, [&] { return reader->statistics(group, column, memory); });
   };
-  module.chunk = [](Reader *reader, int32_t group, int32_t column, cyc_parquet_range *range) {
-    return guarded(false, [&] {
-      *range = reader->chunk(group, size_t(column));
-      return true;
-    });
+  module.begin = [](Handle *reader, int32_t group, const int32_t *columns, int32_t count) {
+    return succeeds([&] { reader->begin(group, columns, count); });
   };
-  module.begin = [](Reader *reader, int32_t group, const int32_t *columns, int32_t count) {
-    return guarded(false, [&] {
-      reader->begin(group, columns, count);
-      return true;
-    });
-  };
-  module.next = [](Reader *reader, cyc_cell **cells, uint32_t *flags) {
-    *cells = reader->cells.data();
-    return guarded(-1, [&] { return reader->next(*flags); });
+  module.next = [](Handle *reader, int32_t limit, cyc_parquet_memory memory, cyc_column *out) {
+    return guarded(-1, [&] { return reader->next(limit, memory, out); });
   };
 }

@@ -1,223 +1,268 @@
-// Lines of JSON as a Parquet file. A value that its column's type cannot hold is an error.
+// Batches of columns, or lines of JSON, as a Parquet file.
 #include <arrow/io/interfaces.h>
 #include <arrow/util/compression.h>
-#include <arrow/util/decimal.h>
 
-#include <algorithm>
-#include <charconv>
-#include <cstring>
-#include <deque>
-
-#include "module.h"
+#include "encoder.h"
+#include "text.h"
 
 namespace cyclades {
 
-struct Sink final : arrow::io::OutputStream {
-  std::string bytes;
-  int64_t position = 0;
-
+class Sink final : public arrow::io::OutputStream {
+public:
   arrow::Status Close() override { return arrow::Status::OK(); }
   bool closed() const override { return false; }
   arrow::Result<int64_t> Tell() const override { return position; }
   using OutputStream::Write;
   arrow::Status Write(const void *data, int64_t count) override {
-    bytes.append(static_cast<const char *>(data), size_t(count));
+    bytes.append(text_of(data, count));
     position += count;
     return arrow::Status::OK();
   }
+
+  void reserve(size_t more) {
+    bytes.extend(more);
+    bytes.resize(bytes.size() - more);
+  }
+
+  // Valid until the next write.
+  std::string_view take() {
+    std::string_view taken = bytes.text();
+    bytes.resize(0);
+    return taken;
+  }
+
+private:
+  Bytes bytes;
+  int64_t position = 0;
 };
 
-// Reads the cells of one column and batch.
-struct Parser {
-  const cyc_parquet_column type;
-  // The bytes of the values that are not in the input.
-  std::deque<std::string> kept = {};
-
-  static std::string_view text(cyc_cell cell) {
-    return {reinterpret_cast<const char *>(cell.bytes), cell.length};
+class Writer {
+public:
+  explicit Writer(const char *name) {
+    PARQUET_ASSIGN_OR_THROW(codec, arrow::util::Codec::GetCompressionType(name));
+    PARQUET_THROW_NOT_OK(sink->Write(parquet::kParquetMagic, 4));
   }
 
-  uint8_t *keep(std::string bytes) {
-    return reinterpret_cast<uint8_t *>(kept.emplace_back(std::move(bytes)).data());
+  void add_column(cyc_parquet_column column) {
+    if (footer) fail("a column was added after the first row");
+    fields.push_back(in_column(column.name, [&] { return field_of(column); }));
   }
 
-  template <typename Number> static bool number(cyc_cell cell, Number &value) {
-    const char *end = text(cell).data() + cell.length;
-    auto result = std::from_chars(text(cell).data(), end, value);
-    return result.ec == std::errc() && result.ptr == end;
+  void write(const cyc_column *columns, int rows) {
+    write_lines();
+    write_rows(rows, [&](const Field &field, size_t i) { write_column(field, columns[i], rows); });
   }
 
-  bool decimal(cyc_cell cell, arrow::Decimal256 &value, int precision) {
-    int32_t digits, scale;
-    return arrow::Decimal256::FromString(text(cell), &value, &digits, &scale).ok() && digits <= 76
-      && std::abs(scale - type.scale) <= 76 && value.Rescale(scale, type.scale).Value(&value).ok()
-      && value.FitsInPrecision(precision);
-  }
-
-  bool instant(cyc_cell cell, int64_t &value) {
-    if (type.kind == CYC_TYPE_TIME) {
-      cell = {keep("1970-01-01 " + std::string(text(cell))), cell.length + 11, 0};
+  // A batch ends by the size of its lines alone, so that equal rows give equal files.
+  void write_json(std::string_view text) {
+    while (!text.empty()) {
+      size_t length = std::min(text.find('\n'), text.size());
+      lines.append(text.substr(0, length));
+      lines.push('\n');
+      text.remove_prefix(std::min(length + 1, text.size()));
+      if (lines.size() >= 128 << 10) write_lines();
     }
-    cyc_date date = cyc_date_parse(cell, 0);
-    int64_t unit = power_of_ten(9 - type.scale) * (type.kind == CYC_TYPE_DATE ? 86400 : 1);
-    __int128 nanoseconds = __int128(date.seconds) * 1'000'000'000 + date.nanoseconds;
-    value = int64_t(nanoseconds / unit);
-    return date.status == CYC_DATE_VALID && __int128(value) * unit == nanoseconds;
   }
 
-  bool parse(cyc_cell cell, int64_t &value) {
-    if (type.kind >= CYC_TYPE_DATE) return instant(cell, value);
-    if (type.kind == CYC_TYPE_UNSIGNED) return number(cell, reinterpret_cast<uint64_t &>(value));
-    if (type.kind == CYC_TYPE_INTEGER) return number(cell, value);
-    cyc_decimal plain = cyc_cell_decimal(cell, '.');
-    value = plain.mantissa;
-    if (plain.scale == type.scale) return std::abs(value) < power_of_ten(type.width);
-    arrow::Decimal256 wide;
-    if (!decimal(cell, wide, type.width)) return false;
-    value = int64_t(wide.low_bits());
-    return true;
+  std::string_view take(bool is_last) {
+    if (is_last && !is_closed) {
+      begin_file();
+      write_lines();
+      end_group();
+      is_closed = true;
+      parquet::WriteFileMetaData(*footer->Finish(arrow_metadata(schema, fields)), sink.get());
+    }
+    return sink->take();
   }
 
-  bool parse(cyc_cell cell, int32_t &value) {
-    int64_t wide = 0;
-    if (!parse(cell, wide)) return false;
-    value = int32_t(wide);
-    return wide == value || (type.kind == CYC_TYPE_UNSIGNED && wide == uint32_t(value));
+private:
+  // A row group ends at any of these sizes. Its compressed pages are then in memory twice.
+  static constexpr int64_t group_raw_bytes = 32 << 20;
+  static constexpr int64_t group_stored_bytes = 12 << 20;
+  static constexpr int64_t group_dictionary_bytes = 16 << 20;
+
+  void begin_file() {
+    if (is_closed) fail("rows were written after the end of the file");
+    if (footer) return;
+    schema.Init(schema_of(fields));
+    parquet::WriterProperties::Builder properties;
+    properties.memory_pool(arrow::system_memory_pool())->compression(codec);
+    footer = parquet::FileMetaDataBuilder::Make(&schema, properties.build());
   }
 
-  bool parse(cyc_cell cell, float &value) { return number(cell, value); }
-  bool parse(cyc_cell cell, double &value) { return number(cell, value); }
-
-  bool parse(cyc_cell cell, bool &value) {
-    value = text(cell) == "true";
-    return value || text(cell) == "false";
+  void add_encoders(const Field &field) {
+    for (const Field &child : field.children) add_encoders(child);
+    if (field.form != Field::scalar) return;
+    auto *chunk = group->NextColumnChunk();
+    auto pages = parquet::PageWriter::Open(sink, codec, chunk, -1, -1, arrow::system_memory_pool(),
+      /*buffered_row_group=*/false, nullptr, nullptr, /*page_write_checksum_enabled=*/true);
+    encoders.push_back(LeafEncoder::make({field, chunk, std::move(pages), scratch}));
   }
 
-  bool parse(cyc_cell cell, parquet::FixedLenByteArray &value) {
-    arrow::Decimal256 wide;
-    if (!decimal(cell, wide, type.width)) return false;
-    auto bytes = wide.ToBytes();
-    value.ptr = keep(std::string(bytes.rend() - (type.width <= 38 ? 16 : 32), bytes.rend()));
-    return true;
+  int64_t total(int64_t (LeafEncoder::*size)() const) const {
+    int64_t sum = 0;
+    for (const auto &encoder : encoders) sum += (*encoder.*size)();
+    return sum;
   }
 
-  bool parse(cyc_cell cell, parquet::ByteArray &value) {
-    if (cell.flags & CYC_CELL_INVALID) throw std::runtime_error("its text is not UTF-8");
-    value = {cell.length, cell.bytes};
+  template <typename Body> void write_rows(int rows, Body write_field) {
+    if (rows == 0) return;
+    begin_file();
+    if (!group) {
+      group = footer->AppendRowGroup();
+      for (const Field &field : fields) add_encoders(field);
+    }
+    for (size_t i = 0; i < fields.size(); i++) {
+      in_column(fields[i].name, [&] { write_field(fields[i], i); });
+    }
+    group_rows += rows;
+    if (total(&LeafEncoder::raw_bytes) >= group_raw_bytes
+      || total(&LeafEncoder::dictionary_bytes) >= group_dictionary_bytes
+      || total(&LeafEncoder::stored_bytes) >= group_stored_bytes) {
+      end_group();
+    }
+  }
+
+  void end_group() {
+    if (!group) return;
+    sink->reserve(total(&LeafEncoder::stored_bytes) * 3 / 2);
+    int64_t size = 0;
+    for (auto &encoder : encoders) size += encoder->close();
+    encoders.clear();
+    group->set_num_rows(std::exchange(group_rows, 0));
+    std::exchange(group, nullptr)->Finish(size);
+  }
+
+  // Writes what `fill` adds to the builders.
+  template <typename Body> void build(const Field &field, Body fill) {
+    const int leaves = field.end_leaf - field.first_leaf;
+    while (std::ssize(builders) < leaves) builders.emplace_back();
+    for (int i = 0; i < leaves; i++) builders[i].clear();
+    fill();
+    for (int i = 0; i < leaves; i++) encoders[field.first_leaf + i]->write(builders[i].batch());
+  }
+
+  void write_column(const Field &field, const cyc_column &column, int rows) {
+    LeafBatch batch = {column, rows, rows, nullptr, nullptr};
+    if (column.validity) remove_nulls(batch);
+    bool has_layout = column.layout == (field.is_nested() ? CYC_BYTES : field.layout())
+      && !column.codes && !column.scales && field.type.kind != CYC_TYPE_NULL;
+    if (batch.count > 0 && !has_layout) fail("its values do not have the layout of its type");
+    if (!field.is_nested()) return encoders[field.first_leaf]->write(batch);
+    build(field, [&] {
+      for (int row = 0; row < rows; row++) {
+        shred(cyc_is_valid(&column, row) ? text_at(column, row) : "", field, builders);
+      }
+    });
+  }
+
+  void remove_nulls(LeafBatch &batch) {
+    cyc_column &column = batch.values;
+    const int rows = batch.levels;
+    int16_t *levels = definitions.resize(rows);
+    for (int row = 0; row < rows; row++) levels[row] = cyc_is_valid(&column, row);
+    batch.definitions = levels;
+    batch.count = int(std::count(levels, levels + rows, 1));
+    if (batch.count == 0 || batch.count == rows || column.codes) return;
+    auto compact = [&]<typename T>(const T *values) {
+      T *out = reinterpret_cast<T *>(dense.resize(rows * sizeof(T)));
+      for (int row = 0, at = 0; row < rows; at += levels[row++]) out[at] = values[row];
+      return out;
+    };
+    if (column.layout == CYC_EXACT) column.values = compact(static_cast<Exact *>(column.values));
+    if (column.layout == CYC_FLOAT) column.values = compact(static_cast<double *>(column.values));
+    if (column.layout == CYC_BYTES) {
+      const int32_t end = column.offsets[rows];
+      column.offsets = compact(column.offsets);
+      column.offsets[batch.count] = end;
+    }
+  }
+
+  void write_lines() {
+    const size_t stride = 2 * fields.size();
+    int rows = 0;
+    members.resize(0);
+    for (std::string_view text = lines.text(); !text.empty(); rows++) {
+      const auto length = uint32_t(text.find('\n'));
+      int32_t count =
+        cyc_json_members(bytes_of(text), length, members.extend(stride), uint32_t(fields.size()));
+      if (count != std::ssize(fields)) fail("a value is not valid JSON");
+      text.remove_prefix(length + 1);
+    }
+    write_rows(rows, [&](const Field &field, size_t i) {
+      if (field.is_nested()) fail("nested values cannot be written from JSON");
+      build(field, [&] {
+        for (int row = 0; row < rows; row++) add_member(field, members[row * stride + 2 * i + 1]);
+      });
+    });
+    lines.resize(0);
+  }
+
+  void add_member(const Field &field, cyc_cell cell) {
+    LeafBuilder &builder = builders.front();
+    const bool is_null = cell.length == 0 && (cell.flags & CYC_CELL_JSON);
+    builder.add_levels(!is_null);
+    if (is_null) return;
+    std::string_view text = text_of(cell.bytes, cell.length);
     if (cell.flags & CYC_CELL_ESCAPED) {
-      uint8_t *bytes = keep(std::string(cell.length, 0));
-      value = {cyc_json_unescape(cell, bytes), bytes};
+      uint8_t *bytes = dense.resize(cell.length);
+      text = text_of(bytes, cyc_json_unescape(cell, bytes));
     }
-    return true;
+    auto add = [&](auto parsed) {
+      if (parsed && field.type.kind != CYC_TYPE_NULL) return builder.add(*parsed);
+      fail_to_fit(text, *schema.Column(field.first_leaf));
+    };
+    switch (field.layout()) {
+    case CYC_EXACT: return add(parse_exact(text, field.type));
+    case CYC_FLOAT: return add(parse_float(text, field.type));
+    case CYC_BYTES: return builder.add(text);
+    }
   }
+
+  arrow::Compression::type codec;
+  std::shared_ptr<Sink> sink = std::make_shared<Sink>();
+  std::vector<Field> fields;
+  parquet::SchemaDescriptor schema;
+  std::unique_ptr<parquet::FileMetaDataBuilder> footer;
+  bool is_closed = false;
+
+  parquet::RowGroupMetaDataBuilder *group = nullptr;
+  int64_t group_rows = 0;
+  Scratch scratch;
+  std::vector<std::unique_ptr<LeafEncoder>> encoders;
+
+  std::deque<LeafBuilder> builders;
+  Array<int16_t> definitions;
+  Bytes dense, lines;
+  Array<cyc_cell> members;
 };
 
 } // namespace cyclades
 
-struct cyc_parquet_writer {
-  // Of input for one row group, whose compressed pages stay in memory until it ends.
-  static constexpr int64_t group_bytes = 32 << 20;
-
-  std::shared_ptr<parquet::WriterProperties> properties;
-  std::shared_ptr<cyclades::Sink> sink = std::make_shared<cyclades::Sink>();
-  parquet::schema::NodeVector nodes;
-  std::vector<cyc_parquet_column> types;
-  std::unique_ptr<parquet::ParquetFileWriter> file;
-  parquet::RowGroupWriter *group = nullptr;
-  int64_t taken = 0;
-  // The lines of the batch. It ends by their size alone, so that equal rows give equal files.
-  std::string lines;
-  std::vector<cyc_cell> members;
-
-  explicit cyc_parquet_writer(const char *codec) {
-    PARQUET_ASSIGN_OR_THROW(auto compression, arrow::util::Codec::GetCompressionType(codec));
-    parquet::WriterProperties::Builder builder;
-    builder.memory_pool(arrow::system_memory_pool())->compression(compression);
-    properties = builder.enable_page_checksum()->build();
-  }
-
-  template <typename Physical> void write_column(size_t column) {
-    const size_t stride = 2 * types.size(), rows = members.size() / stride;
-    cyclades::Parser parser{types[column]};
-    std::vector<int16_t> levels(rows);
-    auto values = std::make_unique<typename Physical::c_type[]>(rows);
-    for (size_t row = 0, count = 0; row < rows; row++) {
-      cyc_cell cell = members[row * stride + 2 * column + 1];
-      levels[row] = cell.length > 0 || !(cell.flags & CYC_CELL_JSON);
-      if (levels[row] == 0 || parser.parse(cell, values[count++])) continue;
-      throw std::runtime_error(std::string(parser.text(cell).substr(0, 100)) + " does not fit "
-        + nodes[column]->logical_type()->ToString());
-    }
-    static_cast<parquet::TypedColumnWriter<Physical> *>(group->column(int(column)))
-      ->WriteBatch(int64_t(rows), levels.data(), nullptr, values.get());
-  }
-
-  void write_column(size_t column) {
-    switch (group->column(int(column))->type()) {
-    case parquet::Type::BOOLEAN: return write_column<parquet::BooleanType>(column);
-    case parquet::Type::INT32: return write_column<parquet::Int32Type>(column);
-    case parquet::Type::INT64: return write_column<parquet::Int64Type>(column);
-    case parquet::Type::FLOAT: return write_column<parquet::FloatType>(column);
-    case parquet::Type::DOUBLE: return write_column<parquet::DoubleType>(column);
-    case parquet::Type::BYTE_ARRAY: return write_column<parquet::ByteArrayType>(column);
-    default: return write_column<parquet::FLBAType>(column);
-    }
-  }
-
-  void write_batch() {
-    members.clear();
-    for (size_t start = 0, end; start < lines.size(); start = end + 1) {
-      end = std::min(lines.find('\n', start), lines.size());
-      auto row = members.insert(members.end(), 2 * types.size(), cyc_cell{});
-      int32_t count = cyc_json_members(reinterpret_cast<const uint8_t *>(&lines[start]),
-        uint32_t(end - start), &*row, uint32_t(types.size()));
-      if (count != std::ssize(types)) throw std::runtime_error("a value is not valid JSON");
-    }
-    if (group == nullptr || taken >= group_bytes) group = file->AppendBufferedRowGroup(), taken = 0;
-    for (size_t column = 0; column < types.size(); column++) {
-      cyclades::in_column(nodes[column]->name(), [&] { write_column(column); });
-    }
-    taken += std::ssize(lines);
-    lines.clear();
-  }
-
-  void write(std::string_view text, bool is_last) {
-    using parquet::schema::GroupNode;
-    sink->bytes.clear();
-    if (!file) {
-      auto root = GroupNode::Make("schema", parquet::Repetition::REQUIRED, nodes);
-      file = parquet::ParquetFileWriter::Open(
-        sink, std::static_pointer_cast<GroupNode>(root), properties);
-    }
-    while (!text.empty()) {
-      size_t length = std::min(text.find('\n'), text.size() - 1) + 1;
-      lines += text.substr(0, length);
-      text.remove_prefix(length);
-      if (lines.size() >= 128 << 10) write_batch();
-    }
-    if (is_last && !lines.empty()) write_batch();
-    if (is_last) file->Close();
-  }
+struct cyc_parquet_writer : cyclades::Writer {
+  using Writer::Writer;
 };
 
 void cyclades::add_writer(cyc_parquet &module) {
-  using Writer = cyc_parquet_writer;
+  using Handle = cyc_parquet_writer;
   module.create = [](const char *codec) {
-    return guarded<Writer *>(nullptr, [&] { return new Writer(codec); });
+    return guarded<Handle *>(nullptr, [&] { return new Handle(codec); });
   };
-  module.destroy = [](Writer *writer) { delete writer; };
-  module.add_column = [](Writer *writer, cyc_parquet_column column) {
-    return guarded(false, [&] {
-      writer->nodes.push_back(node_of(column));
-      writer->types.push_back(column);
-      return true;
-    });
+  module.destroy = [](Handle *writer) { delete writer; };
+  module.add_column = [](Handle *writer, cyc_parquet_column column) {
+    return succeeds([&] { writer->add_column(column); });
   };
-  module.write = [](Writer *writer, const void *text, int64_t length, bool last, const void **out) {
+  module.write = [](Handle *writer, const cyc_column *columns, int32_t rows) {
+    return succeeds([&] { writer->write(columns, rows); });
+  };
+  module.write_json = [](Handle *writer, const void *lines, int64_t length) {
+    return succeeds([&] { writer->write_json(text_of(lines, length)); });
+  };
+  module.take = [](Handle *writer, bool is_last, const void **out) {
     return guarded<int64_t>(-1, [&] {
-      writer->write({static_cast<const char *>(text), size_t(length)}, last);
-      *out = writer->sink->bytes.data();
-      return std::ssize(writer->sink->bytes);
+      std::string_view bytes = writer->take(is_last);
+      *out = bytes.data();
+      return std::ssize(bytes);
     });
   };
 }

@@ -1,5 +1,7 @@
 // Separated values. A row is scanned 64 bytes at a time: the separators up to the next quote or
 // line end come out of one bit mask, without a branch for each.
+#include <string.h>
+
 #include "CCycladesRows.h"
 #include "vector.h"
 
@@ -176,7 +178,7 @@ uint32_t cyc_csv_fields(
   return count;
 }
 
-uint32_t cyc_csv_cells(
+SPECIALISED uint32_t cut_cells(
   const uint8_t *text, const uint32_t *ends, cyc_csv_dialect dialect, const uint32_t *fields,
   uint32_t count, cyc_cell *cells) {
   uint32_t all = 0;
@@ -202,6 +204,86 @@ uint32_t cyc_csv_cells(
     all |= flags;
   }
   return all;
+}
+
+uint32_t cyc_csv_cells(
+  const uint8_t *text, const uint32_t *ends, cyc_csv_dialect dialect, const uint32_t *fields,
+  uint32_t count, cyc_cell *cells) {
+  return cut_cells(text, ends, dialect, fields, count, cells);
+}
+
+// Scans a row without quotes, blanks, control characters or other than ASCII, whose fields are its
+// cells as they stand. Returns false for another row.
+SPECIALISED bool scan_bare_row(const uint8_t *text, uint32_t length, uint8_t separator,
+  uint32_t *ends, uint32_t limit, cyc_row *row) {
+  uint32_t *end = ends;
+  for (uint32_t at = 0; at < length && end < ends + limit; at += 64) {
+    uint64_t separators = 0, stops = 0;
+#if HAS_VECTORS
+    for (int i = 0; i < 64; i += 16) {
+      vector v = vector_load(text + at + i);
+      separators |= vector_mask(vector_equal(v, separator)) << i;
+      stops |= vector_mask(vector_signed_less(v, '"' + 1)) << i;
+    }
+#else
+    for (uint32_t i = 0; i < 64; i++) {
+      separators |= (uint64_t)(text[at + i] == separator) << i;
+      stops |= (uint64_t)((int8_t)text[at + i] <= '"') << i;
+    }
+#endif
+    stops &= ~separators;
+    for (separators &= (stops & -stops) - 1; separators != 0; separators &= separators - 1) {
+      *end++ = at + (uint32_t)__builtin_ctzll(separators);
+    }
+    if (stops == 0) continue;
+    at += (uint32_t)__builtin_ctzll(stops);
+    if (at + 1 >= length) return false;
+    *end = at;
+    *row = (cyc_row){at, at + 1 + (text[at] == '\r'), (uint32_t)(end - ends) + 1, .lines = 1};
+    return text[row->next - 1] == '\n';
+  }
+  return false;
+}
+
+SPECIALISED bool is_ordinary(const cyc_csv_table *table, const uint8_t *text, cyc_row row) {
+  if (row.fields != table->field_count || row.lines > 1 || row.is_malformed) return false;
+  // 0xEF may begin a byte order mark.
+  uint32_t first = 0, quotes = text[0] == '"';
+  while (first < row.end && (text[first] <= ' ' || text[first] == table->dialect.separator)) first++;
+  if (first == row.end || text[0] == 0xEF) return false;
+  if (cyc_may_be_word(table->labels, text + quotes, table->ends[0] - 2 * quotes)) return false;
+  return row.end != table->header_length || memcmp(text, table->header, row.end) != 0;
+}
+
+uint32_t cyc_csv_rows(const cyc_csv_table *shared, const uint8_t *window, uint32_t stop,
+  cyc_row_place *next, uint32_t limit, cyc_cell *cells, cyc_row_place *places) {
+  const cyc_csv_table table = *shared;
+  const syntax s = {table.dialect, '"', .ends_at_lf = true, .is_table = true};
+  const uint32_t rewritten = CYC_CELL_ESCAPED | CYC_CELL_INVALID | CYC_CELL_COMBINING;
+  uint32_t count = 0, at = next->start, *ends = table.ends;
+  // After one row that is not bare, the next are unlikely to be.
+  bool is_bare = table.dialect.separator != ' ';
+  for (; count < limit && at < stop; count++, cells += table.width) {
+    const uint8_t *text = window + at;
+    cyc_row row;
+    is_bare = is_bare
+      && scan_bare_row(text, stop - at, table.dialect.separator, ends, table.field_count, &row);
+    if (!is_bare) row = scan_row(text, stop - at, s, ends, table.field_count);
+    if (at + row.next >= stop || !is_ordinary(&table, text, row)) break;
+    if (is_bare) {
+      for (uint32_t i = 0; i < table.width; i++) {
+        uint32_t field = table.fields[i], start = field == 0 ? 0 : ends[field - 1] + 1;
+        cells[i] = (cyc_cell){text + start, ends[field] - start, 0};
+      }
+    } else if (cut_cells(text, ends, table.dialect, table.fields, table.width, cells) & rewritten) {
+      break;
+    }
+    places[count] = (cyc_row_place){at, row.end, next->line + count};
+    at += row.next;
+  }
+  next->start = at;
+  next->line += count;
+  return count;
 }
 
 uint32_t cyc_csv_unescape(cyc_cell cell, cyc_csv_dialect dialect, uint8_t *out) {

@@ -18,6 +18,10 @@ static inline vector vector_equal(vector v, uint8_t byte) {
   return _mm_cmpeq_epi8(v, _mm_set1_epi8((char)byte));
 }
 
+static inline vector vector_signed_less(vector v, int8_t byte) {
+  return _mm_cmplt_epi8(v, _mm_set1_epi8(byte));
+}
+
 // Bit i is set if lane i of a comparison is true.
 static inline uint64_t vector_mask(vector hits) { return (uint32_t)_mm_movemask_epi8(hits); }
 
@@ -31,6 +35,10 @@ static inline vector vector_load(const uint8_t *at) { return vld1q_u8(at); }
 static inline vector vector_or(vector a, vector b) { return vorrq_u8(a, b); }
 static inline bool vector_is_ascii(vector v) { return vmaxvq_u8(v) < 0x80; }
 static inline vector vector_equal(vector v, uint8_t byte) { return vceqq_u8(v, vdupq_n_u8(byte)); }
+
+static inline vector vector_signed_less(vector v, int8_t byte) {
+  return vcltq_s8(vreinterpretq_s8_u8(v), vdupq_n_s8(byte));
+}
 
 // NEON has no movemask: each lane keeps its own bit, and the lanes are added.
 static inline uint64_t vector_mask(vector hits) {

@@ -326,6 +326,21 @@ int cyc_shuffle_table_locate(
   return 0;
 }
 
+uint64_t *cyc_shuffle_table_find(
+  const cyc_shuffle_table *table, const uint8_t *key, uint32_t length) {
+  uint64_t low, high;
+  load_key(key, length, &low, &high);
+  uint32_t tag = tag_of(key, length, low, high);
+  entry *e = find(table, bucket_of(tag, table->shift), tag, key, length, low, high);
+  return e != NULL ? e->value : NULL;
+}
+
+cyc_shuffle_record cyc_shuffle_table_entry(const cyc_shuffle_table *table, size_t index) {
+  const entry *e = entry_at(table, index + 1);
+  return (cyc_shuffle_record){
+    entry_key(table, e), (const uint8_t *)e->value, e->length, 8 * table->value_words};
+}
+
 static cyc_shuffle_key key_at(const void *owner, uint64_t where) {
   const cyc_shuffle_table *table = owner;
   const entry *e = entry_at(table, where & PLACE_MASK);

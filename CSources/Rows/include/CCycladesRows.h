@@ -33,7 +33,6 @@ typedef struct {
 #define CYC_CELL_COMBINING 8u // has combining characters, so it may not be in NFC
 #define CYC_CELL_JSON 16u     // is a JSON value other than a string; empty for null
 #define CYC_CELL_QUOTED 32u   // was a quoted field
-#define CYC_CELL_BINARY 64u   // has a mantissa in place of its address, and a scale as its length
 
 typedef struct {
   const uint8_t *bytes;
@@ -49,6 +48,35 @@ cyc_row cyc_csv_row(
 uint32_t cyc_csv_cells(
   const uint8_t *text, const uint32_t *ends, cyc_csv_dialect dialect, const uint32_t *fields,
   uint32_t count, cyc_cell *cells);
+// A filter for some words in any letter case: for each of 64 classes of first bytes, a bit for each
+// length.
+static inline uint32_t cyc_word_class(uint8_t first) { return (first >> 1 & 32u) | (first & 31u); }
+static inline bool cyc_may_be_word(const uint64_t *filter, const uint8_t *bytes, uint32_t length) {
+  return filter[cyc_word_class(bytes[0])] >> (length & 63) & 1;
+}
+
+typedef struct {
+  uint32_t start, length, line;
+} cyc_row_place;
+
+// What the ordinary rows of a table are like, and which of their fields are wanted.
+typedef struct {
+  cyc_csv_dialect dialect;
+  uint32_t field_count;
+  const uint32_t *fields;
+  uint32_t width; // of `fields`
+  uint32_t *ends; // as for cyc_csv_row
+  const uint64_t *labels; // a filter for first fields that may begin a header or a total
+  const uint8_t *header;
+  uint32_t header_length;
+} cyc_csv_table;
+
+// Stores the cells and places of up to `limit` rows from `*next` on, and moves that. Stops before a
+// row that reaches `stop` or is not ordinary: blank, of another width, of several lines, perhaps
+// not data, or with a cell that must be rewritten. Returns the number of rows.
+uint32_t cyc_csv_rows(const cyc_csv_table *table, const uint8_t *text, uint32_t stop,
+  cyc_row_place *next, uint32_t limit, cyc_cell *cells, cyc_row_place *places);
+
 // Writes a cell without its escapes, and returns the length, which does not grow.
 uint32_t cyc_csv_unescape(cyc_cell cell, cyc_csv_dialect dialect, uint8_t *out);
 
@@ -95,27 +123,19 @@ static inline cyc_decimal cyc_cell_decimal(cyc_cell cell, uint8_t mark) {
   return (cyc_decimal){sign ? -value : value, point == 0 ? 0 : (int32_t)(cell.length - point)};
 }
 
-// Copies a short cell and a 0, unless it has a byte below 2. Writes up to 16 bytes.
-static inline bool cyc_cell_key(cyc_cell cell, uint8_t *out) {
-  if (cell.length > 15) return false;
-  for (uint32_t at = 0; at < cell.length; at++) {
-    if ((out[at] = cell.bytes[at]) < 2) return false;
+// The point of 1.200 or the comma of 1,200, which may begin decimals or a group of thousands; or 0.
+static inline uint8_t cyc_ambiguous_mark(cyc_cell cell) {
+  const uint8_t *text = cell.bytes;
+  const uint32_t mark = cell.length - 4;
+  if (mark - 1 > 5 || (text[mark] | 2) != '.') return 0;
+  // The typographic minus has three bytes.
+  uint32_t start = text[0] == 0xE2 && text[1] == 0x88 ? 3 : text[0] == '-' || text[0] == '+';
+  if (mark - start - 1 > 2 || text[start] == '0') return 0;
+  for (uint32_t at = start; at < cell.length; at++) {
+    if (at != mark && (uint8_t)(text[at] - '0') > 9) return 0;
   }
-  out[cell.length] = 0;
-  return true;
+  return text[mark];
 }
-
-// A time zone. It caches its last lookup, so each thread opens its own.
-typedef struct cyc_zone cyc_zone;
-
-// Opens UTC, an offset such as +01:00 or -0530, or an IANA name in TZDIR or /usr/share/zoneinfo.
-// Returns NULL if the zone is unknown or its file is corrupt.
-cyc_zone *cyc_zone_open(const char *name);
-void cyc_zone_close(cyc_zone *zone);
-// Seconds east of UTC at an instant.
-int32_t cyc_zone_offset(cyc_zone *zone, int64_t utc_seconds);
-// The instant of a local time. In a gap or an overlap, the offset before the transition applies.
-int64_t cyc_zone_instant(cyc_zone *zone, int64_t local_seconds);
 
 // The status of a date, which is 0 for text that is none.
 static const uint8_t CYC_DATE_VALID = 1;
@@ -150,4 +170,14 @@ cyc_date cyc_date_match(cyc_cell cell, const char *format);
 // Writes up to CYC_DATE_BYTES of ISO 8601. Returns the length, or 0 outside the years 0 to 9999.
 uint32_t cyc_date_write(cyc_date date, uint8_t *out);
 
-#include "parquet_module.h"
+// A time zone. It caches its last lookup, so each thread opens its own.
+typedef struct cyc_zone cyc_zone;
+
+// Opens UTC, an offset such as +01:00 or -0530, or an IANA name in TZDIR or /usr/share/zoneinfo.
+// Returns NULL if the zone is unknown or its file is corrupt.
+cyc_zone *cyc_zone_open(const char *name);
+void cyc_zone_close(cyc_zone *zone);
+// Seconds east of UTC at an instant.
+int32_t cyc_zone_offset(cyc_zone *zone, int64_t utc_seconds);
+// The instant of a local time. In a gap or an overlap, the offset before the transition applies.
+int64_t cyc_zone_instant(cyc_zone *zone, int64_t local_seconds);

@@ -129,11 +129,14 @@ size_t cyc_shuffle_table_count(const cyc_shuffle_table *table);
 // Bytes in use by entries, long keys and index.
 size_t cyc_shuffle_table_bytes(const cyc_shuffle_table *table);
 // Finds or adds `count` <= 64 keys. values[i] = the value words of key i, valid until the next
-// call; bit i of `fresh` is set when this call added key i, whose value is then zero: callers
+// reset; bit i of `fresh` is set when this call added key i, whose value is then zero: callers
 // apply values in order of i, so that a key that is twice in a batch is combined right.
 int cyc_shuffle_table_locate(
   cyc_shuffle_table *table, const uint8_t *const *keys, const uint32_t *lengths, uint32_t count,
   uint64_t **values, uint64_t *fresh);
+// The value words of a key, or NULL.
+uint64_t *cyc_shuffle_table_find(
+  const cyc_shuffle_table *table, const uint8_t *key, uint32_t length);
 
 // ---------------------------------------------------------------------------------------------
 // Log: every pair, in order of arrival; for jobs that reduce, and when combining does not pay.
@@ -187,6 +190,9 @@ size_t cyc_shuffle_record_size(const cyc_shuffle_record *record, uint32_t value_
 uint32_t cyc_shuffle_records_write(
   const cyc_shuffle_record *records, uint32_t count, uint32_t value_bytes, uint8_t *out,
   size_t capacity, size_t *used);
+
+// An entry by its order of arrival.
+cyc_shuffle_record cyc_shuffle_table_entry(const cyc_shuffle_table *table, size_t index);
 
 // Reads up to `limit` arranged entries from number `from`. Returns how many.
 uint32_t cyc_shuffle_table_read(
@@ -303,6 +309,3 @@ void cyc_crash_report_set_window(
   const char *path, size_t path_length, uint64_t offset, const uint8_t *window);
 // Disarms the handler.
 void cyc_crash_report_end(void);
-
-// For the end of a value that is longer than the cache line that a lookup has loaded.
-static inline void cyc_shuffle_prefetch(const void *address) { __builtin_prefetch(address, 1); }

@@ -1,3 +1,4 @@
+internal import CCycladesRows
 internal import CycladesReplication
 import Glibc
 
@@ -66,6 +67,15 @@ extension RawSpan {
   }
 
   func equals(_ other: [UInt8]) -> Bool { byteCount == other.count && compare(other) == 0 }
+
+  /// The point of 1.200 or the comma of 1,200, which may begin decimals or a group of thousands.
+  @inline(__always) var ambiguousMark: UInt8? {
+    let mark = unsafe withUnsafeBytes {
+      let start = unsafe $0.baseAddress?.assumingMemoryBound(to: UInt8.self)
+      return unsafe cyc_ambiguous_mark(cyc_cell(bytes: start, length: UInt32($0.count), flags: 0))
+    }
+    return mark == 0 ? nil : mark
+  }
 
   /// The 64-bit word at a byte offset.
   func word(at offset: Int) -> UInt64 {

@@ -1,4 +1,4 @@
-internal import CCycladesRows
+internal import CCycladesColumns
 internal import CycladesTransport
 import Glibc
 

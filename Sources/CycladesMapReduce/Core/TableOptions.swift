@@ -68,6 +68,7 @@ public struct TableOptions: Codable, Hashable, Sendable {
       throw MapReduceError(.usage, "the separator must be ASCII, and no quote or line end")
     }
     for case .date(let format?) in (types ?? [:]).values { _ = try DateFormat(format) }
+    if let timeZone { _ = try Zone(timeZone) }
     guard titleLines ?? 0 >= 0 else {
       throw MapReduceError(.usage, "the number of title lines must not be negative")
     }
@@ -103,7 +104,7 @@ public struct TableOutput: Codable, Hashable, Sendable {
   }
 
   var isParquet: Bool { asParquet == true }
-  /// Whether rows are written as JSON, from which Parquet is made too.
+  /// Whether single cells are written as JSON, from which jobs on pairs make Parquet too.
   var isJSON: Bool { isParquet || format == .jsonLines }
 
   /// Makes the settings.

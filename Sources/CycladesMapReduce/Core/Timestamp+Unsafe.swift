@@ -5,7 +5,19 @@ internal import CCycladesRows
 typealias Timestamp = cyc_date
 
 /// What `groupby` can truncate a date to.
-enum DateUnit: String, Codable, CaseIterable { case year, month, day, hour }
+enum DateUnit: String, Codable, CaseIterable {
+  case year, month, day, hour
+
+  /// How such a period is written.
+  var precision: UInt8 {
+    switch self {
+    case .year: CYC_DATE_YEAR
+    case .month: CYC_DATE_MONTH
+    case .day: CYC_DATE_DAY
+    case .hour: CYC_DATE_MINUTE
+    }
+  }
+}
 
 /// How the dates of a column are written.
 struct DateFormat {
@@ -60,38 +72,6 @@ extension Timestamp {
   var isValid: Bool { status == CYC_DATE_VALID }
   /// Whether the text has the shape of a date, even if it is ambiguous or impossible.
   var isDate: Bool { status != 0 && status != CYC_DATE_PREFIX }
-
-  /// A number that compares as instants do.
-  var rank: Int128 { Int128(seconds) &<< 30 | Int128(nanoseconds) }
-
-  /// The rank, and below it how the instant was written.
-  var packed: Int128 {
-    let style = Int(precision) << 8 | Int(decimals) << 4 | Int(zone) << 1 | (has_t ? 1 : 0)
-    return rank &<< 32 | Int128(style << 16 | Int(UInt16(bitPattern: offset)))
-  }
-
-  init(packed: Int128) {
-    func bits(_ from: Int, _ count: Int) -> Int { Int(packed >> from & (1 << count - 1)) }
-    self.init(
-      seconds: Int64(packed >> 62), nanoseconds: UInt32(bits(32, 30)),
-      offset: Int16(truncatingIfNeeded: packed), precision: UInt8(bits(24, 8)),
-      decimals: UInt8(bits(20, 4)), zone: UInt8(bits(17, 3)), has_t: bits(16, 1) == 1,
-      status: CYC_DATE_VALID, order: 0)
-  }
-
-  /// The year, month, day or hour in UTC, to be written.
-  func truncated(to unit: DateUnit) -> Timestamp {
-    var start = Timestamp()
-    (start.seconds, start.has_t) = (seconds - (seconds % 3600 + 3600) % 3600, true)
-    start.precision =
-      switch unit {
-      case .year: CYC_DATE_YEAR
-      case .month: CYC_DATE_MONTH
-      case .day: CYC_DATE_DAY
-      case .hour: CYC_DATE_MINUTE
-      }
-    return start
-  }
 
   /// The one way to write this instant: in UTC, and at midnight without a time.
   var canonical: Timestamp {

@@ -1,3 +1,4 @@
+internal import CCycladesRows
 internal import CycladesReplication
 
 /// The conversions that make equal text have equal bytes.
@@ -32,6 +33,12 @@ enum CellText {
     (BigDecimal(cell) ?? BigDecimal(cell, mark: .comma)) != nil
   }
 
+  static func boolean(_ text: String) -> Bool? { booleans[text.lowercased()] }
+
+  private static let booleans = [
+    "true": true, "yes": true, "1": true, "false": false, "no": false, "0": false,
+  ]
+
   static func isNumberOrAmount(_ cell: [UInt8]) -> Bool { isNumber(cell) || Amount(cell) != nil }
 
   /// A number, perhaps with a currency sign or a unit.
@@ -44,21 +51,18 @@ enum CellText {
 /// Words that are looked up in every row, in any letter case.
 struct WordSet {
   private let words: [[UInt8]]
-  /// Filters by length and by first byte, which few other cells pass.
-  private var lengths: UInt64 = 0
-  private var initials: UInt64 = 0
+  /// Few other cells pass it; see `cyc_may_be_word`.
+  private(set) var filter = [UInt64](repeating: 0, count: 64)
 
   init(_ words: [String]) {
     self.words = words.map { $0.utf8.map(\.lowercased) }
     for word in self.words where !word.isEmpty {
-      lengths |= 1 &<< UInt64(word.count)
-      initials |= 1 &<< UInt64(word[0] >> 1 & 32 | word[0] & 31)
+      filter[Int(cyc_word_class(word[0]))] |= 1 &<< UInt64(word.count)
     }
   }
 
   @inline(__always) func mayContain(count: Int, first: UInt8) -> Bool {
-    (lengths &>> UInt64(truncatingIfNeeded: count))
-      & (initials &>> UInt64(first >> 1 & 32 | first & 31)) & 1 != 0
+    filter[Int(cyc_word_class(first))] &>> UInt64(truncatingIfNeeded: count) & 1 != 0
   }
 
   @inline(__always) func index(of cell: RawSpan) -> Int? {
@@ -75,7 +79,7 @@ struct WordSet {
 
 /// The cells that stand for no value.
 struct MissingCells {
-  private let words: WordSet
+  let words: WordSet
   /// Whether one of them looks like a number, as -999 does.
   let hasNumber: Bool
   let isDefault: Bool
@@ -105,14 +109,10 @@ extension RawSpan {
     byteCount > 1 && (byte(0) == .zeroDigit || byte(0) == UInt8(ascii: "+")) && byte(1).isDigit
   }
 
-  /// The point of 1.200 or the comma of 1,200, which may begin decimals or a group of thousands.
-  @inline(__always) var ambiguousMark: UInt8? {
-    guard (5...10).contains(byteCount), byte(byteCount - 4) | 2 == .point else { return nil }
-    let mark = byteCount - 4
-    // The typographic minus has three bytes.
-    let start =
-      byte(0) == 0xE2 && byte(1) == 0x88 ? 3 : byte(0) == .minus || byte(0) == 0x2B ? 1 : 0
-    guard (1...3).contains(mark - start), byte(start) != .zeroDigit else { return nil }
-    return (start..<byteCount).allSatisfy { $0 == mark || byte($0).isDigit } ? byte(mark) : nil
+  /// Whether it is like 12E3, which may be a code. Programs write 1.2e4 or 12e+03.
+  var hasBareExponent: Bool {
+    guard let mark = byteOffsets.first(where: { !byte($0).isDigit }) else { return false }
+    return mark > 0 && mark + 1 < byteCount && byte(mark).lowercased == UInt8(ascii: "e")
+      && extracting(droppingFirst: mark + 1).allSatisfy(\.isDigit)
   }
 }

@@ -10,8 +10,6 @@ struct ColumnTerm: Codable, Hashable, Sendable {
   /// As the user wrote it.
   var text: String
   var names: [String]
-  /// The row's cell of the first name. Those of the others follow.
-  var cell = 0
   var unit: DateUnit?
   var formula: [Formula.Step]?
   var kind: ColumnKind?

@@ -164,6 +164,15 @@ import Glibc
     return true
   }
 
+  /// Offers the next records to `body`, which returns how many it took; false after the last.
+  @inline(__always) func take(_ body: (UnsafePointer<cyc_shuffle_record>, UInt32) throws -> UInt32)
+    throws -> Bool
+  {
+    guard try hasRecord() else { return false }
+    next += Int(try unsafe body(batch + next, UInt32(filled - next)))
+    return true
+  }
+
   /// Writes everything that is left as one run, in whole blocks.
   func writeRun(to output: MapOutput, valueBytes: Int, blockSize: Int) throws {
     let staging = try Region(reserving: MemoryShare.recordLimit)

@@ -21,6 +21,8 @@
   var next: (@Sendable ([String], [String]) throws -> [String])?
   /// Returns the columns that the job reads, given its arguments. Nil unless it reads tables.
   var tables: (@Sendable ([String]) throws -> [TableRequest])?
+  /// Makes `JobSetup.broadcast` from the input, given the memory budget.
+  var broadcast: (@Sendable (JobSetup, [InputFile], Int) throws -> [UInt8])?
   /// The format of a job that writes rows, if none is configured. Nil if it writes pairs.
   var rowFormat: TableOutput.Format?
   /// Whether the job's arguments are shell commands.

@@ -24,7 +24,8 @@ struct KeySample {
     // A split is left out while those before it took more than their share, so that a sample of
     // large records is spread over the input as well.
     for index in 0..<count where log.byteCount <= limit / count * index {
-      mapper.begin(plan.splits[index * plan.splits.count / count])
+      context.work.split = index * plan.splits.count / count
+      mapper.begin(plan.splits[context.work.split])
       // A table's faults are left to its tasks, whose failure is checked; see `PlannedJob.run`.
       _ = code.tables == nil ? try mapper.step() : try? mapper.step()
     }

@@ -21,6 +21,8 @@
   let isSample: Bool
   /// Set for a sample or a survey, because the job itself reports bad records.
   var ignoresBadRecords: Bool
+  /// The index of the split that is mapped, or of the first.
+  var split: Int
   /// Records that crashed an earlier attempt.
   private let skips: [BadRecord]
   @usableFromInline let hasSkips: Bool
@@ -48,6 +50,7 @@
     self.partitioner = partitioner
     flushBytes = keepsEverything ? .max : min(memory.share.pairBytes, MapWork.flushLimit)
     self.output = output
+    split = output.name.map
     self.badRecordLimit = badRecordLimit
     // A sample of keys wants every pair, combined or not.
     bypassesTable = keepsEverything

@@ -4,9 +4,11 @@ internal import CCycladesShuffle
 @usableFromInline @safe final class PairLog {
   /// The bound on the bytes of its records.
   static let limit = 2 << 30
+  static let full = MapReduceError(
+    .memory, "the pairs of one map task do not fit in memory; decrease --split")
 
   let memory: PairMemory
-  fileprivate let raw: OpaquePointer
+  let raw: OpaquePointer
   let valueBytes: Int
   /// Where keys go; set for each task.
   var partitioner: Partitioner
@@ -36,10 +38,7 @@ internal import CCycladesShuffle
     let result = unsafe cyc_shuffle_log_append(
       raw, partitioner.raw, memory.keys, memory.lengths, UInt32(count),
       memory.valueRegion.start.assumingMemoryBound(to: UInt8.self), memory.valueLengths)
-    if result != 0 {
-      failure = MapReduceError(
-        .memory, "the pairs of one map task do not fit in memory; decrease --split")
-    }
+    if result != 0 { failure = Self.full }
   }
 
   /// Orders the pairs by partition, and by key when `sorted`.
@@ -69,6 +68,14 @@ extension PairLog {
         RawSpan(_unsafeStart: record.value.unsafelyUnwrapped, byteCount: Int(record.value_length)))
     }
     return written.count
+  }
+
+  /// All pairs in the order of their keys, as the records of a block.
+  func sortedRecords() throws -> [UInt8] {
+    let size = Int(try arrange(sorted: true).byteCounts[0])
+    return unsafe [UInt8](unsafeUninitializedCapacity: size + ByteWriter.slack) {
+      $1 = unsafe write(0..<count, to: $0.baseAddress.unsafelyUnwrapped, capacity: size).byteCount
+    }
   }
 
   /// Returns `count` sorted keys that divide the logged pairs into equal shares.

@@ -10,9 +10,9 @@ public struct ReduceOutput: ~Copyable {
   let task: TaskMemory
   /// Set if the output is a table.
   let rows: RowWriter?
-  /// Set by a reducer that has waited, to return to the event loop.
+  /// Set by a reducer that has waited or written much, to return to the event loop.
   var endsStep = false
-  private let part: PartWriter
+  let part: PartWriter
   private var recordCount = 0
   /// Bytes already written to the part.
   private var writtenBytes = 0
@@ -104,11 +104,11 @@ public struct ReduceOutput: ~Copyable {
     endRecord()
   }
 
-  /// Counts the record that was appended to `text`.
-  mutating func endRecord() {
+  /// Counts the records that were appended to `text`.
+  mutating func endRecord(count: Int = 1) {
     // The record is incomplete if its key or value overflowed.
     if key.overflowed || value.overflowed { text.overflowed = true }
-    recordCount += 1
+    recordCount += count
     if text.byteCount >= Self.pieceBytes { writePiece() }
   }
 

@@ -29,22 +29,28 @@ extension TableProfile {
 }
 
 extension ColumnProfile {
-  fileprivate mutating func mergeStoredType(_ later: ColumnProfile, name: String, isTypeGiven: Bool)
+  mutating func mergeStoredType(_ later: ColumnProfile, name: String, isTypeGiven: Bool)
     throws
   {
     isMixed = isMixed || later.isMixed
+    isWidened = isWidened || later.isWidened
+    hasSeveralZones = hasSeveralZones || later.hasSeveralZones
     guard let first = stored else {
       stored = later.stored
       storedIn = later.storedIn
       return
     }
     guard let type = later.stored, type != first else { return }
+    isWidened = true
+    if type.kind == first.kind, type.zone != first.zone { hasSeveralZones = true }
+    if let common = first.unified(with: type) { return stored = common }
     isMixed = true
-    guard type.conflicts(with: first), !isTypeGiven else { return }
+    guard !isTypeGiven else { return }
+    let other = type.description == first.description ? "another shape" : first.description
     throw MapReduceError(
       .input,
-      "input '\(later.storedIn)' has the type \(type.kind) in column \(name.utf8.excerpt()), but "
-        + "'\(storedIn)' has \(first.kind); choose one with --type")
+      "input '\(later.storedIn)' has the type \(type) in column \(name.utf8.excerpt()), but "
+        + "'\(storedIn)' has \(other); choose one with --type")
   }
 
   fileprivate mutating func mergeCells(_ later: ColumnProfile) {
@@ -65,6 +71,7 @@ extension ColumnProfile {
     currency = currency ?? later.currency
     hasColumnName = hasColumnName || later.hasColumnName
     hasPadded = hasPadded || later.hasPadded
+    hasBareExponent = hasBareExponent || later.hasBareExponent
     hasStrings = hasStrings || later.hasStrings
     hasFloats = hasFloats || later.hasFloats
     hasLong = hasLong || later.hasLong

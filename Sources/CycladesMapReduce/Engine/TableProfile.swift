@@ -67,6 +67,8 @@ struct ColumnProfile: Codable, Hashable, Sendable {
   var hasStrings = false
   var hasFloats = false
   var hasLong = false
+  /// Whether one is like 12E3.
+  var hasBareExponent = false
   var shortest = Int.max
   var longest = 0
   /// The marks of cells such as 1.200 and 1,200, and whether the former lack a default reading.
@@ -80,9 +82,13 @@ struct ColumnProfile: Codable, Hashable, Sendable {
   var hasZone = false
   var hasNanoseconds = false
 
-  /// The type in the first Parquet file, and whether any file has another or none.
+  /// The type that holds the values of all Parquet files, and the first of those files.
   var stored: StoredType?
   var storedIn = ""
+  /// Whether those files have different types, and different time zones.
+  var isWidened = false
+  var hasSeveralZones = false
+  /// Whether some file stores no type, or one that only `--type` reconciles with the others.
   var isMixed = false
 
   /// What most cells are; nil if all are missing.

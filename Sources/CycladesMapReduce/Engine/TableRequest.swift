@@ -1,7 +1,7 @@
 /// The columns that a job reads from a table.
 ///
 /// The driver resolves it against the first file. Tasks then find the same columns in every file by
-/// name, whatever their order. A row's cells are `columns`, then `extraColumns`.
+/// name, whatever their order.
 struct TableRequest: Codable, Hashable, Sendable {
   /// Names, numbers from 1, or lists of them with commas. Once resolved, one name each.
   var columns: [String]
@@ -42,7 +42,7 @@ struct TableRequest: Codable, Hashable, Sendable {
 
   enum Extra: Int, Codable {
     case nothing
-    /// All columns, which every file must share.
+    /// All columns, which all files of separated values must share.
     case all
     /// The columns of numbers.
     case numeric

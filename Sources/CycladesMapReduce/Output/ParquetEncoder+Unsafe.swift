@@ -1,6 +1,6 @@
-internal import CCycladesRows
+internal import CCycladesColumns
 
-/// Turns a part's rows from JSON Lines into Parquet.
+/// Writes a part as Parquet: from typed columns, or for a job on pairs from JSON Lines.
 @safe final class ParquetEncoder: PartCompressor {
   private let module: ParquetModule
   private let writer: OpaquePointer?
@@ -11,12 +11,15 @@ internal import CCycladesRows
     guard unsafe writer != nil else { throw failure }
     for column in columns {
       let type = column.type
-      let isAdded = unsafe column.name.withCString {
-        unsafe module.functions.add_column(
-          writer,
-          cyc_parquet_column(
-            name: $0, kind: type.kind.rawValue, width: Int32(type.width), scale: Int32(type.scale),
-            is_utc: type.isUTC, is_member: false))
+      let isAdded = unsafe column.name.withCString { name in
+        unsafe type.zone.withCString { zone in
+          unsafe type.detail.withCString {
+            unsafe module.functions.add_column(
+              writer,
+              cyc_parquet_column(
+                name: name, type: type.raw, zone: zone, detail: $0, is_member: false))
+          }
+        }
       }
       guard isAdded else { throw failure }
     }
@@ -29,12 +32,20 @@ internal import CCycladesRows
       .output, "cannot write Parquet: \(module.reason); use --type or another --format")
   }
 
+  /// The next call of `compress` passes the result on.
+  func add(_ columns: [cyc_column], rows: Int) throws {
+    guard unsafe module.functions.write(writer, columns, Int32(rows)) else { throw failure }
+  }
+
   func compress(
     _ bytes: UnsafeRawBufferPointer, isLast: Bool, _ write: (UnsafeRawBufferPointer) throws -> Void
   ) throws {
+    guard
+      unsafe bytes.isEmpty
+        || module.functions.write_json(writer, bytes.baseAddress, Int64(bytes.count))
+    else { throw failure }
     var start: UnsafeRawPointer?
-    let count = unsafe module.functions.write(
-      writer, bytes.baseAddress, Int64(bytes.count), isLast, &start)
+    let count = unsafe module.functions.take(writer, isLast, &start)
     guard count >= 0 else { throw failure }
     try unsafe write(UnsafeRawBufferPointer(start: start, count: Int(count)))
   }

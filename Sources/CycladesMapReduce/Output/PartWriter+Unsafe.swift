@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesShuffle
 import Glibc
 
@@ -16,6 +17,7 @@ protocol PartFile: AnyObject {
   private let file: any PartFile
   private let syncs: Bool
   private let compressor: (any PartCompressor)?
+  private let encoder: ParquetEncoder?
   private let digest: OpaquePointer
 
   init(
@@ -24,8 +26,8 @@ protocol PartFile: AnyObject {
   ) throws {
     self.file = file
     self.syncs = syncs
-    compressor =
-      try parquet.map { try ParquetEncoder($0, compression) } ?? compression.makeCompressor()
+    encoder = try parquet.map { try ParquetEncoder($0, compression) }
+    compressor = try encoder ?? compression.makeCompressor()
     guard let digest = unsafe cyc_shuffle_digest_create() else { throw outOfMemory(1024) }
     unsafe self.digest = digest
   }
@@ -54,6 +56,16 @@ protocol PartFile: AnyObject {
       }
     }
     recordCount += records
+  }
+
+  /// Appends a batch to a Parquet part.
+  func write(_ columns: [cyc_column], rows: Int) throws {
+    guard let encoder else { preconditionFailure("the part is not Parquet") }
+    try unsafe encoder.add(columns, rows: rows)
+    try unsafe encoder.compress(UnsafeRawBufferPointer(start: nil, count: 0), isLast: false) {
+      try unsafe append($0)
+    }
+    recordCount += rows
   }
 
   /// Appends bytes without compressing them.

@@ -86,6 +86,7 @@ struct PlannedJob {
     plan = InputPlan(
       files, format: code.format, splitBytes: configuration.splitBytes,
       wholeBytes: tables.isEmpty ? -1 : configuration.wholeTableBytes)
+    setup.broadcast = try code.broadcast?(setup, files, configuration.memoryBytes) ?? []
     let isSmallTable = configuration.tableOutput != nil && plan.byteCount <= 32 << 20
     setup.partitions = configuration.partitions ?? (isSmallTable ? 1 : plan.partitions)
     // Output to a store is partitioned by shard, so it needs no boundaries.

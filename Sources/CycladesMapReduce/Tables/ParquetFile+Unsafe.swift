@@ -1,6 +1,6 @@
-internal import CCycladesRows
+internal import CCycladesColumns
 
-/// Reads the row groups of a Parquet file as cells.
+/// Reads the row groups of a Parquet file as typed columns.
 @safe final class ParquetFile {
   private let module: ParquetModule
   private let source: RangeSource
@@ -11,7 +11,7 @@ internal import CCycladesRows
   private var nextGroup: Int32 = 0
   private var isInGroup = false
   /// The number of rows before the next batch.
-  private var rowCount = 0
+  private(set) var rowCount = 0
 
   private static let footerLimit = 256 << 20
 
@@ -71,8 +71,9 @@ internal import CCycladesRows
       names.append(CellText.composed(Array(unsafe String(cString: column.name).utf8)).text)
       types.append(
         unsafe StoredType(
-          kind: .init(rawValue: column.kind) ?? .unsupported, width: Int(column.width),
-          scale: Int(column.scale), isUTC: column.is_utc))
+          kind: .init(rawValue: column.type.kind) ?? .unsupported, width: Int(column.type.width),
+          scale: Int(column.type.scale), isUTC: column.type.is_utc,
+          zone: String(cString: column.zone), detail: String(cString: column.detail)))
     }
     return TableLayout(names: ColumnNames(names), stored: types, members: members)
   }
@@ -86,12 +87,35 @@ internal import CCycladesRows
     return offset..<offset + length
   }
 
-  /// Moves to the next row group that begins within `bytes`.
-  private func beginGroup(_ columns: [Int32], within bytes: Range<Int>) throws {
+  /// Of the next row group. They replace the batch's rows.
+  private func statistics(_ name: String, _ batch: TableBatch) -> ColumnStatistics? {
+    let index = batch.index(name)
+    guard let type = batch.types[index], type.isScalar else { return nil }
+    guard type.kind != .null, let column = batch.row.columns[index] else {
+      return ColumnStatistics(mayHaveNulls: true, mayHaveValues: false)
+    }
+    batch.reset()
+    batch.rows.count = 2
+    let found = unsafe module.functions.statistics(
+      reader, nextGroup, Int32(column), cyc_batch_memory(batch.rows.raw))
+    return unsafe ColumnStatistics(
+      bounds: found.has_bounds ? Column(found.bounds, type) : nil, mayHaveNulls: found.nulls != 0,
+      mayHaveValues: found.nulls != module.functions.row_count(reader, nextGroup))
+  }
+
+  /// Moves to the next row group that begins within `bytes`, and that the mapper needs.
+  private func beginGroup(
+    _ batch: TableBatch, within bytes: Range<Int>, for mapper: any BatchMapper
+  )
+    throws
+  {
     while !isInGroup, unsafe nextGroup < module.functions.group_count(reader) {
       let rows = unsafe Int(module.functions.row_count(reader, nextGroup))
-      if rows > 0, bytes.contains(try chunk(0).lowerBound) {
-        for range in try columns.filter({ $0 >= 0 }).map({ try chunk($0 & ~CYC_PARQUET_BINARY) }) {
+      if rows > 0, bytes.contains(try chunk(0).lowerBound),
+        mapper.needsRows(of: batch, { statistics($0, batch) })
+      {
+        let columns = Self.columns(of: batch)
+        for range in try columns.filter({ $0 >= 0 }).map({ try chunk($0 & ~CYC_PARQUET_JSON) }) {
           // The library reads a little further in files of old writers.
           try source.require(range.lowerBound..<range.upperBound + 100)
         }
@@ -104,25 +128,32 @@ internal import CCycladesRows
     }
   }
 
-  @unsafe struct Batch {
-    let cells: UnsafeMutablePointer<cyc_cell>
-    let flags: UInt32
-    /// Counted from the start of the file.
-    let rows: Range<Int>
+  private static func columns(of batch: TableBatch) -> [Int32] {
+    let (row, request) = (batch.row, batch.row.request)
+    return row.names.indices.map { index in
+      guard let column = row.columns[index], batch.types[index]?.kind != .null else { return -1 }
+      let isCopied = request.output.isParquet && request.nativeType(of: row.names[index]) != nil
+      return Int32(column)
+        | (batch.types[index]?.kind == .nested && !isCopied ? CYC_PARQUET_JSON : 0)
+    }
   }
 
-  /// Returns nil after the last row group. A batch without rows ends each, and only the call after
-  /// it may throw `InputNotReady`.
-  func next(_ columns: [Int32], within bytes: Range<Int>) throws -> Batch? {
-    try beginGroup(columns, within: bytes)
-    guard isInGroup else { return nil }
-    var cells: UnsafeMutablePointer<cyc_cell>?
-    var flags: UInt32 = 0
-    let count = unsafe Int(module.functions.next(reader, &cells, &flags))
+  /// Fills the batch, or returns false after the last row group. A batch without rows ends each, and
+  /// only the call after it may throw `InputNotReady`.
+  func next(_ batch: TableBatch, within bytes: Range<Int>, for mapper: any BatchMapper) throws
+    -> Bool
+  {
+    try beginGroup(batch, within: bytes, for: mapper)
+    batch.reset()
+    guard isInGroup else { return false }
+    let count = unsafe Int(
+      module.functions.next(
+        reader, Int32(batch.capacity), cyc_batch_memory(batch.rows.raw), batch.stored))
     try check(count >= 0)
-    if count == 0 { source.release() }
-    (isInGroup, rowCount) = (count > 0, rowCount + count)
-    return unsafe Batch(
-      cells: cells.unsafelyUnwrapped, flags: flags, rows: rowCount - count..<rowCount)
+    batch.rows.count = count
+    rowCount += count
+    isInGroup = count > 0
+    if isInGroup { batch.types.indices.forEach(batch.checkEncoding) } else { source.release() }
+    return true
   }
 }

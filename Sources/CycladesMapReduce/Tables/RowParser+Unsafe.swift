@@ -6,7 +6,6 @@ internal import CCycladesRows
   private let dialect: cyc_csv_dialect
   private let columnCount: Int
   private let fieldCount: Int
-  private let cells: UnsafeMutableBufferPointer<cyc_cell>
   private let fields: UnsafeMutablePointer<UInt32>
   private let ends: UnsafeMutablePointer<UInt32>
   private let json: JSONColumns?
@@ -37,14 +36,12 @@ internal import CCycladesRows
     let areWords = !header.isEmpty && layout.names.all.contains { $0.count > 2 }
     names = WordSet(areWords ? layout.names.all : [])
     labels = WordSet(layout.isJSON || columnCount < 2 ? [] : Self.totals + layout.names.all)
-    unsafe cells = .allocate(capacity: row.names.count)
     unsafe fields = .allocate(capacity: row.names.count)
     unsafe fields.initialize(from: row.columns.map { UInt32($0 ?? 0) }, count: row.names.count)
     unsafe ends = .allocate(capacity: fieldCount + Int(CYC_ROWS_SLACK))
   }
 
   deinit {
-    unsafe cells.deallocate()
     unsafe fields.deallocate()
     unsafe ends.deallocate()
   }
@@ -65,12 +62,31 @@ internal import CCycladesRows
     return true
   }
 
-  /// Makes the row that was scanned last the current one. Returns false if it is a header or a
-  /// total, and throws if it has the wrong shape.
+  /// Adds ordinary rows from `next` on to a batch, as long as they end before `stop`.
+  func addOrdinaryRows(from next: inout cyc_row_place, stop: Int, to batch: TableBatch) {
+    guard json == nil, fieldCount == columnCount else { return }
+    let count = batch.rows.count
+    batch.rows.count += unsafe labels.filter.withUnsafeBufferPointer { labels in
+      unsafe header.withUnsafeBufferPointer { header in
+        var table = unsafe cyc_csv_table(
+          dialect: dialect, field_count: UInt32(fieldCount), fields: fields,
+          width: UInt32(batch.width), ends: ends, labels: labels.baseAddress,
+          header: header.baseAddress, header_length: UInt32(header.count))
+        return unsafe Int(
+          cyc_csv_rows(
+            &table, batch.window, UInt32(stop), &next, UInt32(batch.capacity - count),
+            batch.cells + count * batch.width, batch.places + count))
+      }
+    }
+  }
+
+  /// Sets the cells of the row that was scanned last. Returns false if it is a header or a total,
+  /// and throws if it has the wrong shape.
   @inline(__always)
-  func load(_ text: UnsafePointer<UInt8>, _ shape: cyc_row, followsMark: Bool, isLast: Bool) throws
-    -> Bool
-  {
+  func load(
+    _ text: UnsafePointer<UInt8>, _ shape: cyc_row, followsMark: Bool, isLast: Bool,
+    into cells: UnsafeMutableBufferPointer<cyc_cell>
+  ) throws -> Bool {
     if let json {
       try unsafe row.load(cells.baseAddress, flags: json.select(text, shape.end, into: cells))
       return true
@@ -92,7 +108,7 @@ internal import CCycladesRows
       try unsafe checkQuotes(text, shape)
     }
     if shape.fields < columnCount {
-      try unsafe loadShort(text, shape)
+      try unsafe loadShort(text, shape, into: cells)
       return true
     }
     if shape.fields > columnCount { try unsafe checkSurplus(text, shape) }
@@ -291,7 +307,9 @@ internal import CCycladesRows
       + (unsafe excerpt(text, shape))
   }
 
-  private func loadShort(_ text: UnsafePointer<UInt8>, _ shape: cyc_row) throws {
+  private func loadShort(
+    _ text: UnsafePointer<UInt8>, _ shape: cyc_row, into cells: UnsafeMutableBufferPointer<cyc_cell>
+  ) throws {
     func message() -> String {
       let absent = row.layout.names.all[Int(shape.fields)].utf8.excerpt()
       return unsafe wrongWidth(text, shape, "column \(absent) is absent")
@@ -304,7 +322,7 @@ internal import CCycladesRows
       row.warn("\(message()); such cells are read as empty (see --short-rows)")
     }
     var flags: UInt32 = 0
-    for index in unsafe cells.indices {
+    for index in cells.indices {
       unsafe cells[index] =
         fields[index] < shape.fields
         ? cell(Int(fields[index]), text) : cyc_cell(bytes: text, length: 0, flags: 0)

@@ -57,7 +57,7 @@ struct TableLayout {
     return facts.joined(separator: ", ")
   }
 
-  /// Two cells of a column that differ only in letter case, width, blanks or a final period.
+  /// Two cells of a column that differ only in letter case, width, blanks, a final period or `.0`.
   func similarCells(in column: Int) -> ([UInt8], [UInt8])? {
     var seen: [String: [UInt8]] = [:]
     for cell in cells(of: column) {
@@ -65,7 +65,7 @@ struct TableLayout {
         (0xFF01...0xFF5E).contains($0.value) ? Unicode.Scalar(UInt8($0.value - 0xFEE0)) : $0
       }
       let text = ColumnNames.fold(String(String.UnicodeScalarView(narrow)))
-      let key = String(text.dropLast(text.hasSuffix(".") ? 1 : 0))
+      let key = String(text.dropLast(text.hasSuffix(".0") ? 2 : text.hasSuffix(".") ? 1 : 0))
       if let other = seen.updateValue(cell, forKey: key), other.text != cell.text {
         return (other, cell)
       }

@@ -1,40 +1,24 @@
 internal import CCycladesRows
 
-/// The map side of a job that reads tables.
-protocol RowMapper: AnyObject {
-  /// Throwing marks the row as bad, unless the error has the code `input`.
-  func map(_ row: TableRow, text: RawSpan, into pairs: inout PairWriter) throws
-  /// Called after each window. With `isLast`, it must emit all that it has held back.
-  func flush(isLast: Bool) throws
-  /// Whether `binaryNumber` is asked first for a cell, which Parquet then need not turn into text.
-  func takesBinary(_ cell: Int) -> Bool
-  /// Maps some of the first rows of a batch, as far as they need no checks. Returns their number.
-  func mapPlain(_ first: UnsafePointer<cyc_cell>, width: Int, count: Int) -> Int
-}
-
-extension RowMapper {
-  func flush(isLast: Bool) {}
-  func takesBinary(_ cell: Int) -> Bool { false }
-  func mapPlain(_ first: UnsafePointer<cyc_cell>, width: Int, count: Int) -> Int { 0 }
-}
-
-/// Reads the tables of a split, and hands their rows to a `RowMapper`.
+/// Reads the tables of a split, and hands them to a `BatchMapper`.
 @safe final class TableMapper: SplitMapper {
   private let context: MapContext
   private let requests: [TableRequest]
-  private let mapper: any RowMapper
+  private let mapper: any BatchMapper
+  private let rows = Batch()
+  private var zone: Zone?
   private var members: SplitMembers?
   private var member: InputMember?
   /// The parser of the member, which further splits of the same file reuse.
-  private var parser: RowParser?
-  private var parquet: (file: ParquetFile, row: TableRow)?
+  private var text: (parser: RowParser, batch: TableBatch)?
+  private var parquet: (file: ParquetFile, batch: TableBatch)?
   private var bounds: (start: RowBoundary, end: RowBoundary?)?
   /// Where the window begins, how much of it is read, and how large it is to be.
   private var position: InputPosition?
   private var filled = 0
   private var windowBytes = 0
 
-  init(_ context: MapContext, _ requests: [TableRequest], _ mapper: any RowMapper) {
+  init(_ context: MapContext, _ requests: [TableRequest], _ mapper: any BatchMapper) {
     self.context = context
     self.requests = requests
     self.mapper = mapper
@@ -62,7 +46,7 @@ extension RowMapper {
       return true
     }
     if bounds == nil { try open(member, members.segment) }
-    guard let parser, let bounds else {
+    guard let (parser, batch) = text, let bounds else {
       closeMember()
       return true
     }
@@ -80,7 +64,8 @@ extension RowMapper {
     // The next split may have only footnotes. A total found here is confirmed without splitting.
     let footer = row.options.totals == nil ? RowParser.footerBytes : 0
     let used = try mapWindow(
-      parser, &position, isLast: isLast, endsFile: end >= members.segment.fileByteCount - footer)
+      parser, batch, &position, isLast: isLast,
+      endsFile: end >= members.segment.fileByteCount - footer)
     try mapper.flush(isLast: false)
     self.position = position
     if isLast { closeMember() } else { try keep(after: used, position) }
@@ -91,11 +76,25 @@ extension RowMapper {
     requests.firstIndex { $0.sources.contains(segment.source) } ?? 0
   }
 
-  private func makeRow(_ layout: TableLayout, table: Int, file: String) throws -> TableRow {
+  private func makeBatch(_ layout: TableLayout, table: Int, file: String) throws -> TableBatch {
     let row = try TableRow(
       layout, requests[table], table: table, file: file, memory: context.memory)
     if let survey = mapper as? TableSurvey { try survey.begin(row) } else { try row.checkSchema() }
-    return row
+    zone = try zone ?? requests[table].options.timeZone.map { try Zone($0) }
+    return TableBatch(row, rows, zone: zone, for: mapper)
+  }
+
+  /// Maps a batch, reports its bad rows in their order, and empties it.
+  private func map(_ batch: TableBatch, position: (_ row: Int) -> InputPosition) throws {
+    defer { batch.reset() }
+    guard rows.count > 0 else { return }
+    unsafe batch.row.setConstants(in: batch.cells, rows: rows.count)
+    try mapper.map(batch)
+    for (row, error) in batch.takeFailures() {
+      let text = unsafe batch.text(ofRow: row)
+      try context.work.rowFailed(error, unsafe RawSpan(_unsafeBytes: text), at: position(row))
+    }
+    try context.work.windowDone(records: rows.count, overflowed: false)
   }
 
   // MARK: Parquet
@@ -108,57 +107,38 @@ extension RowMapper {
       let name = StandardInput.name(of: member.name)
       let file = try ParquetFile(
         source, name: name, memoryBytes: context.memory.share.byteCount / 2)
-      parquet = (file, try makeRow(file.layout, table: table(of: segment), file: name))
+      parquet = (file, try makeBatch(file.layout, table: table(of: segment), file: name))
     }
-    guard let (file, row) = parquet else { return }
-    let (work, mapper) = (context.work, mapper)
-    let columns = row.columns.enumerated().map {
-      Int32($1 ?? -1) | (mapper.takesBinary($0) && !row.missing.hasNumber ? CYC_PARQUET_BINARY : 0)
-    }
+    guard let (file, batch) = parquet else { return }
     let bytes = member.isStored ? segment.offset..<segment.offset + segment.byteCount : 0..<Int.max
-    var position = InputPosition(path: member.name, offset: segment.offset)
-    work.beginWindow(at: position, byteCount: 0)
+    context.work.beginWindow(
+      at: InputPosition(path: member.name, offset: segment.offset), byteCount: 0)
     var cellsLeft = context.windowBytes / 8
     while cellsLeft > 0 {
-      guard let batch = try unsafe file.next(columns, within: bytes) else { return closeMember() }
-      var (cells, flags, rows) = unsafe (batch.cells, batch.flags, batch.rows)
-      var pairs = PairWriter(work)
-      var next = rows.lowerBound
-      while flags & (CYC_CELL_INVALID | CYC_CELL_COMBINING) == 0, !columns.contains(-1),
-        next < rows.upperBound,
-        case let count = unsafe mapper.mapPlain(
-          cells, width: columns.count, count: rows.upperBound - next), count > 0
-      {
-        unsafe cells += count * columns.count
-        next += count
+      guard try file.next(batch, within: bytes, for: mapper) else { return closeMember() }
+      let count = rows.count
+      try map(batch) {
+        InputPosition(
+          path: member.name, offset: segment.offset, row: file.rowCount - count + $0 + 1)
       }
-      for number in next..<rows.upperBound {
-        do {
-          try unsafe row.load(cells, flags: flags)
-          try mapper.map(row, text: RawSpan(), into: &pairs)
-        } catch {
-          pairs.rollBack()
-          position.row = number + 1
-          try work.rowFailed(error, RawSpan(), at: position)
-        }
-        unsafe cells += columns.count
-      }
-      try work.windowDone(records: rows.count, overflowed: pairs.flush())
       try mapper.flush(isLast: false)
-      cellsLeft -= rows.isEmpty ? cellsLeft : rows.count * (columns.count + 1)
+      cellsLeft -= count == 0 ? cellsLeft : count * (batch.width + 1)
     }
   }
 
   // MARK: Text
 
   private func open(_ member: InputMember, _ segment: InputSegment) throws {
-    let (table, file, row) = (table(of: segment), StandardInput.name(of: member.name), parser?.row)
+    let (table, file, row) = (
+      table(of: segment), StandardInput.name(of: member.name), text?.parser.row
+    )
     if !member.isStored || row?.table != table || row?.file.utf8.elementsEqual(file.utf8) != true {
-      parser = try LayoutDetector.detect(member, for: requests[table]).map {
-        RowParser(try makeRow($0, table: table, file: file), survey: mapper as? TableSurvey)
+      text = try LayoutDetector.detect(member, for: requests[table]).map {
+        let batch = try makeBatch($0, table: table, file: file)
+        return (RowParser(batch.row, survey: mapper as? TableSurvey), batch)
       }
     }
-    guard let layout = parser?.row.layout else { return }
+    guard let layout = text?.parser.row.layout else { return }
     func boundary(_ cut: Int) throws -> RowBoundary {
       try RowBoundary(near: cut, in: segment, layout, context.access.files)
     }
@@ -203,9 +183,10 @@ extension RowMapper {
 
   /// Maps the whole rows of the window, and returns their length.
   private func mapWindow(
-    _ parser: RowParser, _ position: inout InputPosition, isLast: Bool, endsFile: Bool
+    _ parser: RowParser, _ batch: TableBatch, _ position: inout InputPosition, isLast: Bool,
+    endsFile: Bool
   ) throws -> Int {
-    let (work, mapper, filled) = (context.work, mapper, filled)
+    let (work, rows, filled) = (context.work, rows, filled)
     let window = unsafe UnsafePointer(
       context.memory.window.start.assumingMemoryBound(to: UInt8.self))
     unsafe context.beginWindow(UnsafeRawBufferPointer(start: window, count: 0), at: position)
@@ -213,15 +194,21 @@ extension RowMapper {
     // In a job's output, a row of separators is a row of missing values.
     let keepsEmpty = row.layout.names.all.count > 1 && OutputLayout.isPart(row.file)
     let contentEnd = unsafe parser.contentEnd(window, filled)
-    var pairs = PairWriter(work)
-    var (offset, lines, records) = (0, 0, 0)
-    func place() -> InputPosition {
+    func locate(_ place: cyc_row_place) -> InputPosition {
       InputPosition(
-        path: position.path, offset: position.offset + offset,
-        line: position.line.map { $0 + lines })
+        path: position.path, offset: position.offset + Int(place.start),
+        line: position.line.map { $0 + Int(place.line) })
     }
-    defer { unsafe work.memory.record.pointee = nil }
-    while offset < filled {
+    batch.reset()
+    unsafe batch.window = window
+    var next = cyc_row_place()
+    while next.start < filled {
+      if !work.hasSkips { parser.addOrdinaryRows(from: &next, stop: contentEnd, to: batch) }
+      if rows.count == batch.capacity {
+        try map(batch) { locate(unsafe batch.places[$0]) }
+        continue
+      }
+      let offset = Int(next.start)
       // Files that were concatenated repeat their byte order mark.
       let first = unsafe UnsafeRawPointer(window + offset).loadUnaligned(as: UInt32.self)
       let mark = first.littleEndian & 0xFF_FFFF == 0xBF_BBEF && offset + 3 <= filled ? 3 : 0
@@ -232,30 +219,21 @@ extension RowMapper {
       guard isLast || shape.is_terminated && (!isLastRow || offset == 0 || offset >= contentEnd)
       else { break }
       let text = unsafe RawSpan(_unsafeStart: start, byteCount: Int(shape.end))
-      unsafe work.memory.record.pointee = start
       if unsafe !parser.isBlank(start, text.byteCount) || keepsEmpty && shape.fields > 1,
         try !work.hasSkips || !work.skipIfKnownBad(text, at: offset + mark)
       {
-        do {
-          records += 1
-          if try unsafe parser.load(
-            start, shape, followsMark: mark > 0, isLast: isLastRow && isLast && endsFile)
-          {
-            try mapper.map(row, text: text, into: &pairs)
-          } else {
-            records -= 1
-          }
-        } catch {
-          pairs.rollBack()
-          try work.rowFailed(error, text, at: place())
+        let place = cyc_row_place(start: UInt32(offset + mark), length: shape.end, line: next.line)
+        unsafe batch.addRow(at: place) {
+          try unsafe parser.load(
+            start, shape, followsMark: mark > 0, isLast: isLastRow && isLast && endsFile, into: $0)
         }
       }
-      offset += mark + Int(shape.next)
-      lines += Int(shape.lines)
+      next.start += UInt32(mark) + shape.next
+      next.line += shape.lines
     }
-    work.beginWindow(at: position, byteCount: offset)
-    try work.windowDone(records: records, overflowed: pairs.flush())
-    position = place()
-    return offset
+    try map(batch) { locate(unsafe batch.places[$0]) }
+    work.beginWindow(at: position, byteCount: Int(next.start))
+    position = locate(next)
+    return Int(next.start)
   }
 }

@@ -40,7 +40,7 @@ extension TableRequest {
     do {
       request = try blank.bound(to: layout, of: file, input, nil)
     } catch let error as MapReduceError where error.code == .unproven {
-      // The survey may find the JSON key that the first objects lack.
+      // The survey may find a column that the first objects or the first Parquet file lack.
       request = blank
       (request.columns, request.hasNames) = ([], true)
     }
@@ -84,10 +84,11 @@ extension TableRequest {
     func add(_ names: [String]) {
       for name in names where layout.names.index(of: name) == nil { layout.names.append(name) }
     }
-    add(layout.isJSON ? survey?.keys.all ?? [] : unnamed)
+    add(layout.dialect == nil ? survey?.keys.all ?? [] : unnamed)
     add(input.folderColumns(belowInputs: true))
     let all = layout.names.all.indices.filter { !layout.members.contains($0) }
     add(folderColumns)
+    if layout.stored != nil { add(survey?.paths.sorted() ?? []) }
     try request.bindTerms(layout, of: file)
     request.hasNames = layout.hasNames
     request.repeatedNames = layout.names.repeated.sorted()
@@ -122,9 +123,7 @@ extension TableRequest {
       }
       return try terms.map {
         var term = $0
-        (term.cell, term.names) = (
-          found.count, try term.names.map { try column($0, in: layout, of: file) }
-        )
+        term.names = try term.names.map { try column($0, in: layout, of: file) }
         found += term.names
         return term
       }
@@ -159,7 +158,7 @@ extension TableRequest {
     if layout.isPath(name) { return name }
     guard let number = Int(name) else {
       let mayCome =
-        layout.isJSON || ColumnTerm.isPosition(name) && layout.headerWidth > names.all.count
+        layout.dialect == nil || ColumnTerm.isPosition(name) && layout.headerWidth > names.all.count
       throw layout.noColumn(name, in: file, mayCome ? profile.doubt : .input)
     }
     guard number >= 1, number <= names.all.count else {

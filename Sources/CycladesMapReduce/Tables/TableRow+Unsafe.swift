@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 internal import CycladesState
 
@@ -15,7 +16,7 @@ internal import CycladesState
   let file: String
 
   @exclusivity(unchecked) private var cells: UnsafeMutableBufferPointer<cyc_cell>
-  private let formats: UnsafeMutableBufferPointer<NumberFormat>
+  private let formats: UnsafeMutableBufferPointer<cyc_number_format>
   @safe @exclusivity(unchecked) private var knownRules: [ColumnRules?]
   /// The cells that come from the names of folders.
   private let constants: [(index: Int, cell: cyc_cell)]
@@ -23,15 +24,6 @@ internal import CycladesState
   private let memory: TaskMemory
   @safe @exclusivity(unchecked) private var scratchUsed = 0
   private var warned: Set<Int> = []
-
-  private struct NumberFormat {
-    /// The decimal mark of the fast path, or 0 to avoid that path.
-    var fastMark: UInt8 = 0
-    /// 3 if three decimals might be a group of thousands.
-    var doubtfulScale: Int32 = -1
-    /// Whether they are not, unless they are quoted.
-    var assumesPoint = false
-  }
 
   init(_ layout: TableLayout, _ request: TableRequest, table: Int, file: String, memory: TaskMemory)
     throws
@@ -47,7 +39,7 @@ internal import CycladesState
     knownRules = names.map { _ in nil }
     unsafe cells = UnsafeMutableBufferPointer(start: nil, count: 0)
     unsafe formats = .allocate(capacity: names.count)
-    unsafe formats.initialize(repeating: NumberFormat())
+    unsafe formats.initialize(repeating: cyc_number_format())
     let folders = FolderColumns(file)
     let inFolders = names.indices.filter {
       columns[$0] == nil && request.folderColumns.contains(names[$0])
@@ -66,32 +58,46 @@ internal import CycladesState
     for index in unsafe constants.indices { unsafe constants[index].cell.bytes.deallocate() }
   }
 
-  /// Makes cells the current row. `flags` is the union of theirs.
-  @inline(__always) func load(_ start: UnsafeMutablePointer<cyc_cell>?, flags: UInt32) throws {
+  /// Makes cells the current row.
+  @inline(__always) func move(to start: UnsafeMutablePointer<cyc_cell>?) {
     unsafe cells = UnsafeMutableBufferPointer(start: start, count: formats.count)
-    scratchUsed = 0
+  }
+
+  /// Frees the cells that were rewritten.
+  func releaseScratch() { scratchUsed = 0 }
+
+  /// Sets the cells that come from the names of folders, in so many rows.
+  func setConstants(in start: UnsafeMutablePointer<cyc_cell>?, rows: Int) {
     for index in unsafe constants.indices {
-      unsafe cells[constants[index].index] = constants[index].cell
+      let constant = unsafe constants[index]
+      for row in 0..<rows { unsafe start?[row * formats.count + constant.index] = constant.cell }
     }
+  }
+
+  /// Makes cells as a file has them the current row. `flags` is the union of theirs.
+  @inline(__always) func load(_ start: UnsafeMutablePointer<cyc_cell>?, flags: UInt32) throws {
+    unsafe move(to: start)
     if flags & (CYC_CELL_ESCAPED | CYC_CELL_INVALID | CYC_CELL_COMBINING) != 0 {
+      unsafe setConstants(in: start, rows: 1)
       try rewriteCells()
     }
   }
 
   /// Replaces a cell with what `body` appends.
-  func replace(_ index: Int, isLiteral: Bool, _ body: (inout ByteWriter) -> Void) throws {
+  func replace(_ index: Int, _ body: (inout ByteWriter) -> Void) throws {
     var writer = ByteWriter(memory.text)
     writer.used = scratchUsed
     body(&writer)
     if writer.overflowed { throw outOfMemory(writer.used) }
     unsafe cells[index] = cyc_cell(
       bytes: (writer.start + scratchUsed).assumingMemoryBound(to: UInt8.self),
-      length: UInt32(writer.used - scratchUsed), flags: isLiteral ? CYC_CELL_JSON : 0)
+      length: UInt32(writer.used - scratchUsed), flags: 0)
     scratchUsed = writer.used
   }
 
   private func rewriteCells() throws {
     var writer = ByteWriter(memory.text)
+    writer.used = scratchUsed
     for index in unsafe cells.indices {
       var cell = unsafe cells[index]
       if unsafe cell.flags & CYC_CELL_ESCAPED != 0, unsafe writer.reserve(Int(cell.length)) {
@@ -172,31 +178,16 @@ internal import CycladesState
 
   private func isQuoted(_ index: Int) -> Bool { unsafe cells[index].flags & CYC_CELL_QUOTED != 0 }
 
-  /// See `RowMapper.takesBinary`.
-  @inline(__always) func binaryNumber(_ index: Int) -> FixedDecimal? {
-    let cell = unsafe cells[index]
-    guard unsafe cell.flags == CYC_CELL_BINARY else { return nil }
-    return unsafe FixedDecimal(
-      mantissa: Int128(Int(bitPattern: cell.bytes)), scale: Int(cell.length))
-  }
-
-  /// Appends a cell as `ByteWriter.appendKey` does.
-  @inline(__always) func appendKey(_ index: Int, to key: inout ByteWriter) {
-    let (cell, used) = unsafe (cells[index], key.used)
-    guard used &+ 32 <= key.ready,
-      unsafe cyc_cell_key(cell, (key.start + used).assumingMemoryBound(to: UInt8.self))
-    else { return key.appendKey(self[index]) }
-    key.used = unsafe used &+ Int(cell.length) &+ 1
-  }
+  func numberFormat(_ index: Int) -> cyc_number_format { unsafe formats[index] }
 
   func isMissing(_ index: Int) -> Bool { missing.contains(self[index]) }
 
   /// The cell as a number, if it has the common form. Otherwise ask `number`.
   @inline(__always) func plainNumber(_ index: Int) -> FixedDecimal? {
     let format = unsafe formats[index]
-    let number = unsafe cyc_cell_decimal(cells[index], format.fastMark)
-    guard format.fastMark != 0, number.scale >= 0,
-      number.scale != format.doubtfulScale || format.assumesPoint && !isQuoted(index)
+    let number = unsafe cyc_cell_decimal(cells[index], format.mark)
+    guard format.mark != 0, number.scale >= 0,
+      number.scale != 3 || !format.is_doubtful || format.assumes_point && !isQuoted(index)
         || !lacksDefaultMark(index)
     else {
       return nil
@@ -228,10 +219,10 @@ internal import CycladesState
     return rules
   }
 
-  /// Lets `plainNumber` read a column, once `number` has checked its rules.
+  /// Lets the fast paths read a column, once `number` has checked its rules.
   func allowPlainNumbers(_ index: Int, mark: TableOptions.DecimalMark?) {
-    unsafe formats[index] = NumberFormat(
-      fastMark: missing.hasNumber ? 0 : mark?.byte ?? .point, doubtfulScale: mark == nil ? 3 : -1,
-      assumesPoint: rules(index).assumesPoint)
+    unsafe formats[index] = cyc_number_format(
+      mark: missing.hasNumber ? 0 : mark?.byte ?? .point, is_doubtful: mark == nil,
+      assumes_point: rules(index).assumesPoint)
   }
 }

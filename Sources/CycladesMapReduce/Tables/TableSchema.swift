@@ -2,7 +2,8 @@
 extension TableRequest {
   /// The column of each of a row's cells.
   func cellNames(in layout: TableLayout) -> [String] {
-    guard extra == .own else { return columns + extraColumns }
+    var seen: Set<String> = []
+    guard extra == .own else { return (columns + extraColumns).filter { seen.insert($0).inserted } }
     var known = layout.names
     // A typed job decodes a line of JSON as a whole.
     for name in folderColumns where !layout.isJSON && known.index(of: name) == nil {
@@ -10,18 +11,20 @@ extension TableRequest {
     }
     return properties?.compactMap(known.name(ofProperty:))
       ?? known.all.filter {
-        layout.names.index(of: $0).flatMap { layout.stored?[$0].isReadable } != false
+        layout.names.index(of: $0).flatMap { layout.stored?[$0].isScalar } != false
       }
   }
 
-  /// The index of each column in a file. Nil for a folder, and for a JSON key that may still come.
+  /// The index of each column in a file. Nil for a folder, and where JSON or Parquet lacks it.
   func locate(_ names: [String], in layout: TableLayout, of file: String) throws -> [Int?] {
     try names.map { name in
       guard let index = layout.names.index(of: name) else {
-        if layout.isJSON || folderColumns.contains(name) { return nil }
+        if layout.dialect == nil || folderColumns.contains(name) { return nil }
         throw layout.noColumn(name, in: file)
       }
-      guard layout.stored?[index].isReadable != false else { throw layout.noColumn(name, in: file) }
+      guard layout.stored?[index].kind != .unsupported else {
+        throw layout.noColumn(name, in: file)
+      }
       // A name that the first file repeats too was chosen by its number, or with all columns.
       if layout.names.repeated.contains(layout.names.all[index]), !repeatedNames.contains(name),
         extra != .own || properties != nil
@@ -48,8 +51,8 @@ extension TableLayout {
     if let type = names.index(of: name).flatMap({ stored?[$0] }) {
       return MapReduceError(
         code,
-        "input '\(file)' has the \(type.kind) column \(name.utf8.excerpt()), which jobs cannot "
-          + "read; leave it out with --columns, or name a struct's member as in 'user.id'")
+        "input '\(file)' has the \(type.kind) column \(name.utf8.excerpt()), which this job "
+          + "cannot read; name a struct's member as in 'user.id'")
     }
     let advice = dialect != nil ? "; if they are misread, use --separator or --title-lines" : ""
     return MapReduceError(
@@ -60,18 +63,11 @@ extension TableLayout {
 }
 
 extension TableRow {
-  func storedType(_ index: Int) -> StoredType? { columns[index].flatMap { layout.stored?[$0] } }
-
-  /// Whether a cell has the Parquet type of its column, or only nulls. Throws if they conflict.
-  func hasType(of column: ColumnProfile, at index: Int) throws -> Bool {
-    guard let type = storedType(index) else { return false }
-    if type.kind == .null || type == column.stored { return true }
-    guard let first = column.stored, type.conflicts(with: first), request.types[names[index]] == nil
-    else { return false }
-    throw MapReduceError(
-      .input,
-      "input '\(file)' has the type \(type.kind) in column \(names[index].utf8.excerpt()), but "
-        + "'\(column.storedIn)' has \(first.kind); choose one with --type")
+  /// Nil for text. A column that a Parquet file lacks has the type of nulls.
+  func storedType(_ index: Int) -> StoredType? {
+    guard let stored = layout.stored else { return nil }
+    if let column = columns[index] { return stored[column] }
+    return request.folderColumns.contains(names[index]) ? nil : StoredType(kind: .null)
   }
 
   /// Throws unless the file fits what the driver has seen of the table.
@@ -81,14 +77,13 @@ extension TableRow {
       let other = layout.names.all.indices.first(where: { !read.contains($0) })
     {
       throw request.unexpected(
-        layout.names.all[other], in: "input '\(file)'", mayResolve: layout.isJSON)
+        layout.names.all[other], in: "input '\(file)'", mayResolve: layout.dialect == nil)
     }
     guard request.extra != .own else { return }
-    for index in names.indices where try !hasType(of: request.profile[names[index]], at: index) {
-      let column = request.profile[names[index]]
-      guard column.stored == nil ? storedType(index) != nil : request.output.isParquet else {
-        continue
-      }
+    for index in names.indices
+    where storedType(index) != request.profile[names[index]].stored
+      && storedType(index)?.kind != .null
+    {
       try request.profile.requireComplete(
         "'\(file)' has another type in column \"\(names[index])\"")
     }

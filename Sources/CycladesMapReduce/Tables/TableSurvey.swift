@@ -2,22 +2,46 @@ internal import CCycladesRows
 internal import CycladesReplication
 
 /// Profiles the cells of a table, to find out what its columns are.
-final class TableSurvey: RowMapper {
+final class TableSurvey: BatchMapper {
   var profile = TableProfile()
-  /// The keys of all JSON objects in order of appearance, and the wanted paths that exist, folded.
+  /// The columns of JSON and Parquet in order of appearance, and the nested ones that exist, folded.
   private(set) var keys = ColumnNames([])
   private(set) var paths: Set<String> = []
   private(set) var rowCount = 0
+  /// `rowCount` when the current file began.
+  private var firstRow = 0
   /// The current file, and the profiles of its cells with the evidence of that file alone.
   private var row: TableRow?
   private var cells: [ColumnProfile] = []
   private var operands: WordSet
+  private let request: TableRequest
+  /// The columns whose stored strings may have to be read as something else.
+  private let interpreted: Set<String>
+  /// The cells of the current file that are profiled.
+  private var wanted: [Int] = []
 
   init(_ request: TableRequest) {
-    operands = WordSet(
-      request.terms.indices.filter { request.syntax(of: $0) == .optional }.flatMap {
+    self.request = request
+    func terms(_ syntaxes: ColumnTerm.Syntax...) -> [ColumnTerm] {
+      request.terms.indices.filter { syntaxes.contains(request.syntax(of: $0)) }.flatMap {
         request.terms[$0]
-      }.map(\.text))
+      }
+    }
+    operands = WordSet(terms(.optional).map(\.text))
+    let computed = terms(.formula, .sortKey) + terms(.groupKey).filter { $0.unit != nil }
+    interpreted = Set(terms(.optional).isEmpty ? computed.flatMap(\.names) : request.columns)
+  }
+
+  /// Mostly the stored type says all, and only the footers of Parquet files are read.
+  func reads(_ name: String, _ type: StoredType) -> Bool {
+    guard type.isScalar, type.kind != .null else { return false }
+    return !request.isParquet || request.types[name] != nil || request.extra == .own
+      || type.isString && interpreted.contains(name)
+  }
+
+  func needsRows(of batch: TableBatch, _ statistics: (String) -> ColumnStatistics?) -> Bool {
+    // A folder has one value for the whole file.
+    wanted.contains { batch.types[$0] != nil } || !wanted.isEmpty && rowCount == firstRow
   }
 
   func found(key: String) {
@@ -32,16 +56,23 @@ final class TableSurvey: RowMapper {
     cells = try next.names.indices.map { index in
       var column = profile[next.names[index]]
       column.evidence = []
-      if try !next.hasType(of: column, at: index) {
-        let type = next.storedType(index)
-        column.isMixed = column.isMixed || type == nil || column.stored != nil
-        column.hasFloats = column.hasFloats || type?.kind == .float
-        if column.stored == nil, type != nil {
-          (column.stored, column.storedIn) = (type, next.file)
-        }
-      }
+      var own = ColumnProfile()
+      own.stored = next.storedType(index).flatMap { $0.kind == .null ? nil : $0 }
+      own.storedIn = next.file
+      own.isMixed = next.storedType(index) == nil
+      let name = next.names[index]
+      try column.mergeStoredType(own, name: name, isTypeGiven: request.types[name] != nil)
+      column.hasFloats = column.hasFloats || own.stored?.kind == .float
       return column
     }
+    wanted = cells.indices.filter { index in
+      next.storedType(index).map { reads(next.names[index], $0) } ?? true
+    }
+    for index in next.layout.stored?.indices ?? 0..<0 {
+      let name = next.layout.names.all[index]
+      if next.layout.members.contains(index) { found(path: name) } else { found(key: name) }
+    }
+    firstRow = rowCount
     row = next
   }
 
@@ -60,11 +91,18 @@ final class TableSurvey: RowMapper {
     self.row = nil
   }
 
-  func map(_ row: TableRow, text: RawSpan, into _: inout PairWriter) {
-    rowCount += 1
-    for index in cells.indices where !row.isMissing(index) {
-      cells[index].add(row, index)
-      if operands.index(of: row[index]) != nil { cells[index].hasColumnName = true }
+  func map(_ batch: TableBatch) {
+    let (row, operands) = (batch.row, operands)
+    rowCount += batch.rows.count
+    for index in wanted {
+      var column = cells[index]
+      batch.requireCells(index)
+      batch.visit(0..<batch.rows.count) { _ in
+        guard !row.isMissing(index) else { return }
+        column.add(row, index)
+        if operands.index(of: row[index]) != nil { column.hasColumnName = true }
+      }
+      cells[index] = column
     }
   }
 }
@@ -132,6 +170,7 @@ extension ColumnProfile {
     let text = row[index].copied()
     let (point, comma) = (BigDecimal(text), BigDecimal(text, mark: .comma))
     guard let number = point ?? comma else { return }
+    hasBareExponent = hasBareExponent || !row.isLiteral(index) && row[index].hasBareExponent
     hasLong = hasLong || number.digits.lastIndex { $0 != 0 } ?? 0 >= 17
     addNumber(
       row, index, whole: number.digits.count - number.scale, scale: number.scale,
@@ -146,7 +185,7 @@ extension ColumnProfile {
     (shortest, longest) = (min(shortest, row.byteCount(index)), max(longest, row.byteCount(index)))
     guard !row.isLiteral(index) else { return }
     evidence.formUnion(proves)
-    hasPadded = hasPadded || scale == 0 && row[index].isPadded
+    hasPadded = hasPadded || row[index].isPadded && (scale == 0 || row[index].byte(0) == .zeroDigit)
     if row.layout.dialect == nil, !hasStrings {
       hasStrings = !row.request.folderColumns.contains(row.names[index])
     }

@@ -1,28 +1,27 @@
 /// A condition of `--where` as the user wrote it, such as `amount>=3`, `paid<due` or `city='Oslo'`.
 struct Condition {
-  let text: String
+  let source: String
   let column: String
   let value: String
   /// The quotes around the value. Backticks name a column.
   let quote: Character?
-  /// Whether a cell passes that is less than, equal to and greater than the value.
-  let passes: (less: Bool, equal: Bool, greater: Bool)
+  /// How a cell that passes compares with the value.
+  let passes: Outcomes
 
-  var isEquality: Bool { passes.less == passes.greater }
+  var isEquality: Bool { passes.contains(.less) == passes.contains(.greater) }
   var bytes: [UInt8] { CellText.composed(Array(value.utf8)) }
 
   init(_ condition: String) throws {
     let name = condition.prefix { !"<>=!".contains($0) }
     let sign = condition.dropFirst(name.count).prefix { "<>=!".contains($0) }
     let rest = condition.dropFirst(name.count + sign.count).trimmed
-    (text, column) = (condition, name.trimmed)
+    (source, column) = (condition, name.trimmed)
     quote =
       rest.count >= 2 && rest.first == rest.last && ["'", "\"", "`"].contains(rest.first)
       ? rest.first : nil
     value = quote == nil ? rest : String(rest.dropFirst().dropLast())
-    passes =
-      sign == "!="
-      ? (true, false, true) : (sign.contains("<"), sign.contains("="), sign.contains(">"))
+    let outcomes: [Character: Outcomes] = ["<": .less, "=": .equal, ">": .greater]
+    passes = sign == "!=" ? [.less, .greater] : Outcomes(sign.compactMap { outcomes[$0] })
     let isCompound = quote == nil && value.contains { "<>=".contains($0) }
     guard ["=", "==", "!=", "<>", "<", "<=", ">", ">="].contains(sign), !name.isEmpty, !isCompound
     else {
@@ -46,6 +45,6 @@ struct Condition {
   }
 
   func refusal(_ reason: String) -> MapReduceError {
-    MapReduceError(.usage, "--where '\(text)': \(reason)")
+    MapReduceError(.usage, "--where '\(source)': \(reason)")
   }
 }

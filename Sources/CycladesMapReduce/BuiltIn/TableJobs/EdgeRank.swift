@@ -109,16 +109,8 @@ struct LinkLists: TableJob {
 
   func task(_ setup: JobSetup) throws -> TaskCode {
     try setup.tables[0].checkSingle(0..<2)
-    let mapper = ClosureMapper { row, _, pairs in
-      for index in 0..<2 where row[index].isEmpty { throw row.fault(index, "is not a page") }
-      pairs.key.append(row[0])
-      pairs.value.append(row[1])
-      pairs.commit()
-      pairs.key.append(row[1])
-      pairs.commit()
-    }
     return TaskCode(columns: []) {
-      TableMapper($0, setup.tables, mapper)
+      TableMapper($0, setup.tables, EdgeMapper($0.work))
     } merge: { groups, _, output in
       guard try groups.nextGroup() else { return false }
       var (seen, links) = (Set<[UInt8]>(), [UInt8]())
@@ -133,6 +125,26 @@ struct LinkLists: TableJob {
       }
       return true
     }
+  }
+}
+
+/// Emits each edge under its source, and its target as a page.
+private final class EdgeMapper: BatchMapper {
+  private let work: MapWork
+
+  init(_ work: MapWork) { self.work = work }
+
+  func map(_ batch: TableBatch) throws {
+    let row = batch.row
+    let ends = row.request.columns.map(batch.index)
+    ends.forEach(batch.requireCells)
+    var pairs = PairWriter(work)
+    batch.visit(0..<batch.rows.count) { _ in
+      for index in ends where row[index].isEmpty { throw row.fault(index, "is not a page") }
+      pairs.add(row[ends[0]], row[ends[1]])
+      pairs.add(row[ends[1]], RawSpan())
+    }
+    try work.windowDone(records: 0, overflowed: pairs.flush())
   }
 }
 

@@ -1,52 +1,66 @@
-/// What a `TableGroupBy` does with each cell, given the types of the columns.
+internal import CCycladesColumns
+
+/// What a `TableGroupBy` does with each column, given their types.
 struct GroupPlan {
   struct Key {
-    let cell: Int
-    let unit: DateUnit?
-    let export: CellExport?
-    /// Whether JSON's 7 and null stay what they are.
-    let keepsLiterals: Bool
+    let name: String
+    /// The type in which its values are equal.
+    let type: StoredType
+    let read: (TableBatch) -> Column
+    /// Set if the output shows a cell of the group as it was written, and not its value.
+    var spelling: CopiedColumn?
   }
 
   /// An aggregate of a column or a formula.
   struct Measure {
-    let function: TableGroupBy.Function
-    let cell: Int
-    let kind: ColumnKind
-    let isFormula: Bool
+    let function: cyc_function
+    let input: StoredType
+    let read: (TableBatch) -> Column
+    var result = PackedField.value(.number)
     /// The fraction of a percentile.
-    let fraction: FixedDecimal?
-
-    /// Whether the reducer sees its values, and not their accumulator alone.
-    var listsValues: Bool { kind == .text || fraction != nil }
+    var fraction: FixedDecimal?
   }
 
   private(set) var keys: [Key] = []
   private(set) var measures: [Measure] = []
-  private(set) var calculators: [Calculator?] = []
   private(set) var filters: [RowFilter] = []
-  private(set) var columns: [OutputColumn] = []
-  /// For each column after the keys, its measure, or nil for the count.
-  private(set) var outputs: [Int?] = []
-  /// Whether a group's key has a last cell that says which of the others are literals.
-  let marksLiterals: Bool
+  private(set) var columns: [ResultColumn] = []
+  private(set) var warnings: [String] = []
 
-  var keyCells: Int { keys.count + (marksLiterals ? 1 : 0) }
+  var groupFields: [PackedField] { keys.map { .key($0.type) } }
+
+  /// Of the spellings of a group, the least sorts first and is written.
+  var keyFields: [PackedField] {
+    let spellings = keys.compactMap(\.spelling).map { _ in PackedField.key(.text) }
+    return groupFields + (spellings.isEmpty ? [] : [.tag(0)] + spellings)
+  }
+
+  /// The fields of the reducer's rows.
+  var resultFields: [PackedField] { keyFields + [.value(.integer)] + measures.map(\.result) }
 
   init(_ job: TableGroupBy, _ table: TableRequest) throws {
-    marksLiterals = table.output.isJSON && !job.by.isEmpty
-    for term in table.terms.prefix(job.by.count).joined() { try add(key: term, table) }
+    for term in table.terms.prefix(job.by.count).joined() {
+      if let unit = term.unit {
+        try addKey(term, unit, table)
+      } else {
+        try addKey(term.names[0], table)
+      }
+    }
+    for (field, index) in zip((keys.count + 1)..., keys.indices.filter { keys[$0].spelling != nil })
+    {
+      columns[index].field = field
+    }
     var entry = job.by.count
     for aggregate in job.aggregates {
       guard aggregate.column != nil else {
-        outputs.append(nil)
-        columns.append(OutputColumn(name: "count", type: .integer))
+        let count = OutputColumn(name: "count", type: .integer)
+        columns.append(ResultColumn(output: count, field: keyFields.count))
         continue
       }
       for term in table.terms[entry] { try add(aggregate, of: term, table) }
       entry += 1
     }
-    guard outputs.count <= 256 else {
+    guard columns.count - keys.count <= 256 else {
       throw MapReduceError(.usage, "groupby takes at most 256 aggregates")
     }
     filters = try job.filters.enumerated().map {
@@ -54,67 +68,138 @@ struct GroupPlan {
     }
   }
 
-  private mutating func add(key term: ColumnTerm, _ table: TableRequest) throws {
-    let declared = table.types[term.names[0]]
+  // MARK: Keys
+
+  private mutating func addKey(_ name: String, _ table: TableRequest) throws {
+    var type = try table.keyType(of: name)
+    let copy = try CopiedColumn(name, of: table)
+    columns.append(ResultColumn(output: copy.output, field: keys.count))
+    if table.output.isParquet, copy.type != .text {
+      type = copy.type.isWideDecimal ? .number : copy.type
+    }
+    guard type == .text else {
+      let isSpelled =
+        table.output.isParquet ? copy.type == .text : copy.type != type || type == .number
+      return keys.append(
+        Key(
+          name: name, type: type, read: { [type] in $0.values(name, as: type) },
+          spelling: isSpelled ? copy : nil))
+    }
     let isTyped =
-      table.output.isParquet || declared == .number || table.profile.isTyped && declared == nil
-    keys.append(
-      Key(
-        cell: term.cell, unit: term.unit,
-        export: term.unit == nil ? try CellExport(term.cell, of: table) : nil,
-        keepsLiterals: isTyped || term.unit != nil))
-    guard let unit = term.unit else { return columns.append(try table.outputColumn(term.names[0])) }
+      table.nativeType(of: name) != nil
+      || table.output.isJSON && table.profile.isTyped && table.types[name] == nil
+    keys.append(Key(name: name, type: type) { copy.read($0, keepsLiterals: isTyped) })
+  }
+
+  private mutating func addKey(_ term: ColumnTerm, _ unit: DateUnit, _ table: TableRequest) throws {
+    let name = term.names[0]
+    let calendar = try table.calendar(of: name)
     let types: [DateUnit: StoredType] = [
       .year: .integer, .day: StoredType(kind: .date), .hour: StoredType(kind: .timestamp, scale: 6),
     ]
-    columns.append(OutputColumn(name: term.title, type: types[unit] ?? .text))
+    if table.options.timeZone == nil, table.profile[name].hasSeveralZones {
+      warnings.append(
+        "column \(name.utf8.excerpt()) has different time zones in different files, and is grouped "
+          + "in UTC; choose with --time-zone")
+    }
+    let output = OutputColumn(name: term.title, type: types[unit] ?? .text)
+    columns.append(ResultColumn(output: output, field: keys.count, meaning: .periods(unit)))
+    keys.append(
+      Key(name: name, type: .integer) {
+        $0.rows.periods(of: $0.dates($0.index(name)), unit, calendar: calendar)
+      })
   }
+
+  // MARK: Measures
 
   private mutating func add(
     _ aggregate: TableGroupBy.Aggregate, of term: ColumnTerm, _ table: TableRequest
   ) throws {
-    let (function, percent, name) = (
-      aggregate.function, try aggregate.parsed().percent, term.names[0]
-    )
-    let calculator = term.formula.map { Calculator($0, firstCell: term.cell) }
-    let fraction = percent?.fixed.map { FixedDecimal(mantissa: $0.mantissa, scale: $0.scale + 2) }
-    var (kind, type) = (ColumnKind.number, StoredType.double)
+    let function = aggregate.function
+    let percent = try aggregate.parsed().percent
+    let prefix = function == .percentile ? "p\(percent?.description ?? "")" : function.rawValue
+    var column = ResultColumn(
+      output: OutputColumn(name: "\(prefix)_\(term.title)", type: .integer),
+      field: resultFields.count)
+    let name = term.names[0]
+    let types = try term.names.map { try table.keyType(of: $0) }
     if function == .distinct {
-      (kind, type) = (.text, .integer)
-    } else if function == .min || function == .max, calculator == nil {
-      kind = try table.rankingKind(of: name)
-      type = try table.storedType(of: name, as: kind)
+      measures.append(Self.measure(CYC_DISTINCT, of: name, as: types[0]))
+      measures[measures.count - 1].result = .value(.integer)
+    } else if function == .min || function == .max, term.formula == nil {
+      try addExtreme(isLeast: function == .min, of: name, &column, table)
     } else if let other = term.names.first(where: { table.types[$0] ?? .number != .number }) {
       throw MapReduceError(
         .usage, "--\(function) needs numbers, but --type says that \"\(other)\" has none")
-    } else if function != .mean {
-      // The formula on zeros gives the number of decimals.
+    } else {
+      try addArithmetic(function, percent: percent, of: term, types[0], &column, table)
+    }
+    columns.append(column)
+  }
+
+  private static func measure(_ function: cyc_function, of name: String, as type: StoredType)
+    -> Measure
+  {
+    Measure(function: function, input: type) { $0.presentValues(name, as: type) }
+  }
+
+  private mutating func addExtreme(
+    isLeast: Bool, of name: String, _ column: inout ResultColumn, _ table: TableRequest
+  ) throws {
+    let kind = try table.rankingKind(of: name)
+    let native = table.nativeType(of: name)
+    let type = kind == .number ? .number : native ?? (kind == .date ? .writtenDate : .text)
+    column.output.type = try native ?? table.storedType(of: name, as: kind)
+    guard type.isString else {
+      column.meaning = .values(type)
+      return measures.append(Self.measure(isLeast ? CYC_MIN : CYC_MAX, of: name, as: type))
+    }
+    if let warning = table.textOrderWarning(for: name) { warnings.append(warning) }
+    var measure = Self.measure(isLeast ? CYC_FIRST_KEY : CYC_LAST_KEY, of: name, as: type)
+    measure.result = .key(type)
+    measures.append(measure)
+  }
+
+  /// `type` is the key type of the term's first column.
+  private mutating func addArithmetic(
+    _ function: TableGroupBy.Function, percent: BigDecimal?, of term: ColumnTerm,
+    _ type: StoredType, _ column: inout ResultColumn, _ table: TableRequest
+  ) throws {
+    let functions: [TableGroupBy.Function: cyc_function] = [
+      .sum: CYC_SUM, .mean: CYC_MEAN, .min: CYC_MIN, .max: CYC_MAX,
+    ]
+    let raw = functions[function] ?? CYC_PERCENTILE
+    let name = term.names[0]
+    let calculator = term.formula.map { Calculator($0, names: term.names) }
+    // A percentile needs only the order of the values, which is cheapest in their own type.
+    let keepsType = percent != nil && type.columnKind == .number && !table.profile[name].isWidened
+    var measure =
+      calculator.map { Measure(function: raw, input: .number, read: $0.run) }
+      ?? Self.measure(raw, of: name, as: keepsType ? type : .number)
+    measure.fraction = percent?.fixed.map {
+      FixedDecimal(mantissa: $0.mantissa, scale: $0.scale + 2)
+    }
+    column.output.type = .double
+    if calculator == nil, type.kind == .duration {
+      var duration = type
+      if function != .sum { duration.scale = max(6, type.scale) }
+      column.meaning = .values(duration)
+      column.output.type = duration
+    } else if function == .mean {
+      if table.output.isParquet { measure.result = .value(.double) }
+    } else {
       let types = try term.names.map { try table.storedType(of: $0, as: .number) }
-      let zero = try calculator?.number { BigDecimal(0, scale: types[$0 - term.cell].scale) }
-      let scale = (zero?.scale ?? types[0].scale) + (fraction?.scale ?? 0)
+      let scale =
+        try
+        (calculator?.scale { try table.storedType(of: $0, as: .number).scale } ?? types[0].scale)
+        + (measure.fraction?.scale ?? 0)
+      let isWide = types.contains(where: \.isWideDecimal)
       if types.contains(.text) {
-        type = .text
-      } else if scale <= 24, !types.contains(where: { $0.kind == .float }) {
-        type = StoredType(kind: .decimal, width: 38, scale: scale)
+        column.output.type = .text
+      } else if scale <= (isWide ? 48 : 24), !types.contains(where: { $0.kind == .float }) {
+        column.output.type = StoredType(kind: .decimal, width: isWide ? 76 : 38, scale: scale)
       }
     }
-    outputs.append(measures.count)
-    measures.append(
-      Measure(
-        function: function, cell: term.cell, kind: kind, isFormula: calculator != nil,
-        fraction: fraction))
-    calculators.append(calculator)
-    let prefix = function == .percentile ? "p\(percent?.description ?? "")" : function.rawValue
-    columns.append(OutputColumn(name: "\(prefix)_\(term.title)", type: type))
-  }
-}
-
-extension TableRequest {
-  /// The kind of a column whose least or greatest value is wanted. It is text only if the user says
-  /// so, because the bytes of "$9" are greater than those of "$10".
-  func rankingKind(of name: String) throws -> ColumnKind {
-    if let declared = types[name] { return declared.kind }
-    return try kind(of: name) == .date || profile[name].dates > profile[name].numbers
-      ? .date : .number
+    measures.append(measure)
   }
 }

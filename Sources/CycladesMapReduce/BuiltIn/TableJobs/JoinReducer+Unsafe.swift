@@ -1,110 +1,143 @@
+internal import CCycladesColumns
+internal import CCycladesShuffle
 internal import CycladesReplication
+import Glibc
 
 /// The reduce side of `TableJoin`: holds the right rows of a key, and streams the left ones.
-final class JoinReducer {
-  private let rows: RowWriter
-  private let leftCount: Int
-  private let keepsUnmatched: Bool
-  private var isInGroup = false
-  private var right = HeldRows()
-  /// The next chunk of right rows for the current left row, while it has more.
-  private var nextChunk: Int?
-  /// The forms of this key that right probes had.
-  private var forms: Set<[UInt8]> = []
+@safe final class JoinReducer {
+  private let writer: BatchWriter
+  /// The right columns of a row without a match, if such rows are kept.
+  private let nulls: [UInt8]?
+  @exclusivity(unchecked) private var key = unsafe cyc_bytes()
+  private let right = HeldRows()
+  /// Whether map tasks have joined the left rows of this key.
+  @safe @exclusivity(unchecked) private var isMatched = false
+  /// The next chunk of right rows for the current left row.
+  @safe @exclusivity(unchecked) private var chunk = 0
+  /// The other forms that this key has in the right table.
+  @safe @exclusivity(unchecked) private var forms: Set<[UInt8]> = []
   private var hasWarned = false
 
-  init(_ rows: RowWriter, leftCount: Int, keepsUnmatched: Bool) {
-    (self.rows, self.leftCount, self.keepsUnmatched) = (rows, leftCount, keepsUnmatched)
+  init(_ plan: JoinPlan) {
+    writer = BatchWriter(copying: plan.columns[0] + plan.columns[1])
+    nulls = plan.keepsUnmatched ? plan.columns[1].map { _ in 0 } : nil
   }
 
-  /// Takes up to `limit` records, and fewer if they give much output. Returns false after the last.
-  func step(_ records: GroupCursor, _ limit: Int, _ output: inout ReduceOutput) throws -> Bool {
-    for _ in 0..<limit where output.byteCount < 1 << 20 {
-      if try nextChunk != nil || isInGroup && records.nextValue() {
-        try records.withValue { try add($0, records, &output) }
-        continue
+  deinit { unsafe cyc_bytes_free(&key) }
+
+  /// Takes the next records, and fewer if they give much output. Returns false after the last.
+  func step(_ records: GroupCursor, _ output: inout ReduceOutput) throws -> Bool {
+    let hasMore = try unsafe records.take { records, count in
+      var taken: UInt32 = 0
+      while taken < count, !output.endsStep {
+        try unsafe add(records[Int(taken)], &output)
+        if chunk == 0 { taken += 1 }
       }
-      guard try records.nextGroup() else { return false }
-      isInGroup = true
+      return taken
+    }
+    if !hasMore { try writer.flush(into: &output) }
+    return hasMore
+  }
+
+  @inline(__always) private func add(_ record: cyc_shuffle_record, _ output: inout ReduceOutput)
+    throws
+  {
+    let length = unsafe Int(record.key_length) - 1
+    let tag = unsafe record.key[length]
+    let bytes = unsafe UnsafeRawBufferPointer(start: record.value, count: Int(record.value_length))
+    let row = unsafe RawSpan(_unsafeBytes: bytes)
+    if tag == CYC_JOIN_DONE {
+      writer.append(row)
+      return try writer.endRow(into: &output)
+    }
+    if unsafe length != key.length || memcmp(record.key, key.bytes, length) != 0 {
+      unsafe key.length = 0
+      unsafe cyc_bytes_append(&key, record.key, length)
       right.removeAll()
+      isMatched = false
       if !forms.isEmpty { forms = [] }
     }
-    return true
+    switch tag {
+    case CYC_JOIN_RIGHT: try right.append(row, output.task)
+    case CYC_JOIN_MATCHED: isMatched = true
+    case CYC_JOIN_RIGHT_FORM: forms.insert(row.copied())
+    case CYC_JOIN_LEFT_FORM: check(row.copied(), output.memory)
+    case CYC_JOIN_LEFT where isMatched: break
+    case CYC_JOIN_LEFT where !right.isEmpty:
+      try right.forEachRow(inChunk: chunk) {
+        writer.append(row)
+        writer.append($0)
+        try writer.endRow(into: &output)
+      }
+      chunk = chunk + 1 < right.chunkCount ? chunk + 1 : 0
+    default:
+      if !forms.isEmpty { check(canonical, output.memory) }
+      output.count(TableJoin.unmatched)
+      guard let nulls else { return }
+      writer.append(row)
+      writer.append(nulls.rawSpan)
+      try writer.endRow(into: &output)
+    }
   }
 
-  private func add(_ value: RawSpan, _ records: GroupCursor, _ output: inout ReduceOutput) throws {
-    let row = value.extracting(droppingFirst: 1)
-    func canonical() -> [UInt8] { records.withKey { $0.extracting(droppingLast: 1).copied() } }
-    func check(_ form: [UInt8]) {
-      let others = right.isEmpty ? forms : forms.union([canonical()])
-      guard !others.contains(form), let other = others.min(by: { $0.lexicographicallyPrecedes($1) })
-      else { return }
-      let keys = [form, other].map { $0.dropLast().map { $0 == 0 ? .comma : $0 }.excerpt() }
-      output.memory.warn(
-        "the left key \(keys[0]) and the right key \(keys[1]) differ only in form, and do not "
-          + "match; --type makes numbers and dates match by value")
-      hasWarned = true
-    }
-    switch JoinTag(rawValue: value.byte(0)) {
-    case .right: try right.append(row, output.task)
-    case .rightProbe: forms.insert(row.copied())
-    case .leftProbe: if !hasWarned { check(row.copied()) }
-    case .left where !right.isEmpty:
-      let chunk = nextChunk ?? 0
-      try right.forEachRow(inChunk: chunk) {
-        output.text.append(row)
-        output.text.append($0)
-        rows.end(&output.text)
-        output.endRecord()
-      }
-      nextChunk = chunk + 1 < right.chunkCount ? chunk + 1 : nil
-    default:
-      if !hasWarned, !forms.isEmpty { check(canonical()) }
-      output.count(TableJoin.unmatched)
-      guard keepsUnmatched else { return }
-      output.text.append(row)
-      for column in leftCount..<rows.columns.count {
-        rows.write(column, number: nil, into: &output.text)
-      }
-      rows.end(&output.text)
-      output.endRecord()
-    }
+  private var canonical: [UInt8] {
+    unsafe Array(UnsafeBufferPointer(start: key.bytes, count: key.length))
+  }
+
+  /// Warns if the right table has this left key only in other forms.
+  private func check(_ form: [UInt8], _ memory: PairMemory) {
+    guard !hasWarned else { return }
+    let others = right.isEmpty && !isMatched ? forms : forms.union([canonical])
+    guard !others.contains(form), let other = others.min(by: { $0.lexicographicallyPrecedes($1) })
+    else { return }
+    let keys = [form, other].map { $0.dropLast().map { $0 <= 1 ? .comma : $0 }.excerpt() }
+    memory.warn(
+      "the left key \(keys[0]) and the right key \(keys[1]) differ only in form, and do not "
+        + "match; --type makes numbers and dates match by value")
+    hasWarned = true
   }
 }
 
 /// Rows with their lengths, in chunks of which all but the last are in a spill file.
-private struct HeldRows {
-  private var last: [UInt8] = []
-  private var spilled: [Range<Int>] = []
+@safe private final class HeldRows {
+  @exclusivity(unchecked) private var last = unsafe cyc_bytes()
+  @safe @exclusivity(unchecked) private var spilled: [Range<Int>] = []
   private var file: SpillFile?
 
   private static let chunkBytes = 1 << 20
 
-  var isEmpty: Bool { last.isEmpty }
+  deinit { unsafe cyc_bytes_free(&last) }
+
+  var isEmpty: Bool { unsafe last.length == 0 }
   var chunkCount: Int { spilled.count + 1 }
 
-  mutating func removeAll() {
-    last.removeAll(keepingCapacity: true)
-    if file != nil { (spilled, file) = ([], nil) }
+  func removeAll() {
+    unsafe last.length = 0
+    guard !spilled.isEmpty else { return }
+    spilled = []
+    file = nil
   }
 
-  mutating func append(_ row: RawSpan, _ memory: TaskMemory) throws {
-    if last.count >= Self.chunkBytes {
+  func append(_ row: RawSpan, _ memory: TaskMemory) throws {
+    if unsafe last.length >= Self.chunkBytes {
       let file = try file ?? memory.store.newFile()
-      let offset = try unsafe last.withUnsafeBytes { try unsafe file.append($0) }
-      spilled.append(offset..<offset + last.count)
+      let offset = try unsafe file.append(
+        UnsafeRawBufferPointer(start: last.bytes, count: last.length))
+      spilled.append(unsafe offset..<offset + last.length)
       self.file = file
-      last.removeAll(keepingCapacity: true)
+      unsafe last.length = 0
     }
-    unsafe withUnsafeBytes(of: UInt32(row.byteCount).littleEndian) {
-      unsafe last.append(contentsOf: $0)
-    }
-    last.append(span: row)
+    var length = UInt32(row.byteCount).littleEndian
+    unsafe cyc_bytes_append(&last, &length, 4)
+    unsafe row.withUnsafeBytes { unsafe cyc_bytes_append(&last, $0.baseAddress, $0.count) }
   }
 
-  func forEachRow(inChunk index: Int, _ body: (RawSpan) -> Void) throws {
-    let range = index < spilled.count ? spilled[index] : nil
-    let bytes = try range.flatMap { try file?.bytes(at: $0.lowerBound, count: $0.count) } ?? last
-    bytes.rawSpan.forEachRecord({ prefixedRecord($0, $1) }, body)
+  @inline(__always) func forEachRow(inChunk index: Int, _ body: (RawSpan) throws -> Void) throws {
+    if index < spilled.count, let file {
+      let bytes = try file.bytes(at: spilled[index].lowerBound, count: spilled[index].count)
+      return try bytes.rawSpan.forEachRecord({ prefixedRecord($0, $1) }, body)
+    }
+    let bytes = unsafe UnsafeRawBufferPointer(start: last.bytes, count: last.length)
+    try unsafe RawSpan(_unsafeBytes: bytes).forEachRecord({ prefixedRecord($0, $1) }, body)
   }
 }

@@ -1,11 +1,4 @@
-/// `groupby`: aggregates the rows of each group, exactly.
-///
-/// A record's key is the group's cells, then one of:
-///
-///   nothing            the value is the number of rows, and an `Accumulator` for each column
-///   column             the value is one number as text, which did not fit its accumulator
-///   column, value      the value is how often it occurs. The sort puts them in order, so distinct
-///                      values and percentiles need no memory.
+/// `groupby`: aggregates the rows of each group, exactly. `cyc_operators.h` describes its pairs.
 package struct TableGroupBy: JobStep {
   package static let name = "groupby.table"
 
@@ -50,15 +43,14 @@ extension TableGroupBy: TableJob {
 
   func task(_ setup: JobSetup) throws -> TaskCode {
     let plan = try GroupPlan(self, setup.tables[0])
-    let reducer = GroupReducer(plan, setup.writer(plan.columns))
-    var task = TaskCode(columns: plan.columns) {
+    let reducer = try GroupReducer(plan, writesEmpty: by.isEmpty && setup.partitions == 1)
+    var task = TaskCode(columns: plan.columns.map(\.output)) {
       TableMapper($0, setup.tables, try GroupMapper(plan, $0.work))
     } merge: { records, _, output in
-      let more = try records.withRecords { reducer.add($0, $1, &output) }
-      if !more { reducer.writeGroup(&output, evenIfEmpty: by.isEmpty && setup.partitions == 1) }
-      return more
+      try reducer.step(records, &output)
     }
-    task.groupLength = { [count = plan.keyCells] in $0.keyEnd(ofCells: count) }
+    let group = PackedFields(plan.groupFields)
+    task.groupLength = { group.length(in: $0) }
     return task
   }
 }

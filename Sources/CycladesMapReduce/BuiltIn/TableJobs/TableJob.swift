@@ -28,6 +28,8 @@ protocol TableJob: JobStep {
   static var rowFormat: TableOutput.Format? { get }
   var tables: [TableRequest] { get throws }
   func task(_ setup: JobSetup) throws -> TaskCode
+  /// See `JobCode.broadcast`.
+  func broadcast(_ setup: JobSetup, _ files: [InputFile], memoryBytes: Int) throws -> [UInt8]
 }
 
 extension TableJob {
@@ -35,12 +37,14 @@ extension TableJob {
   static var ignoresOrder: Bool { false }
   static var counters: [JobCounter] { [] }
   static var rowFormat: TableOutput.Format? { .csv }
+  func broadcast(_: JobSetup, _: [InputFile], memoryBytes: Int) -> [UInt8] { [] }
 }
 
 extension JobCode {
   init<Job: TableJob>(_: Job.Type) {
     self.init(name: Job.name) { try Job(arguments: $0.arguments).task($0) }
     tables = { try Job(arguments: $0).tables }
+    broadcast = { try Job(arguments: $0.arguments).broadcast($0, $1, memoryBytes: $2) }
     (order, ignoresOrder, counters, rowFormat) = (
       Job.order, Job.ignoresOrder, Job.counters, Job.rowFormat
     )
@@ -50,30 +54,5 @@ extension JobCode {
 extension JobSetup {
   func writer(_ columns: [OutputColumn]) -> RowWriter {
     RowWriter(tableOutput ?? TableOutput(.csv), columns: columns)
-  }
-}
-
-/// A `RowMapper` that holds nothing back.
-final class ClosureMapper: RowMapper {
-  private let body: (TableRow, RawSpan, inout PairWriter) throws -> Void
-
-  init(_ body: @escaping (TableRow, RawSpan, inout PairWriter) throws -> Void) { self.body = body }
-
-  func map(_ row: TableRow, text: RawSpan, into pairs: inout PairWriter) throws {
-    try body(row, text, &pairs)
-  }
-}
-
-/// Notices where the group changes in sorted records.
-struct GroupTracker {
-  private(set) var key: [UInt8] = []
-  private(set) var hasGroup = false
-
-  func continues(_ group: RawSpan) -> Bool { hasGroup && group.equals(key) }
-
-  mutating func begin(_ group: RawSpan) {
-    key.removeAll(keepingCapacity: true)
-    key.append(span: group)
-    hasGroup = true
   }
 }

@@ -1,9 +1,9 @@
-internal import CycladesReplication
+internal import CCycladesColumns
 
-/// `join`: a sort-merge join of two tables on equal cells. A missing cell matches nothing, as NULL
-/// in SQL.
+/// `join`: joins two tables on equal keys. A missing key matches nothing, as NULL in SQL.
 ///
-/// A record's key is the cells and a `JoinTag`, and its value is the same tag and the row.
+/// It is a sort-merge join. If one table is small, map tasks join the other's rows by hash, and
+/// the shuffle only orders the result. `cyc_operators.h` describes the pairs.
 package struct TableJoin: JobStep {
   package static let name = "join.table"
 
@@ -33,101 +33,36 @@ extension TableJoin: TableJob {
   }
 
   func task(_ setup: JobSetup) throws -> TaskCode {
-    let (left, right) = (setup.tables[0], setup.tables[1])
-    let keyCount = left.columns.count
-    guard right.columns.count == keyCount else {
-      throw MapReduceError(
-        .usage, "--on names \(keyCount) left and \(right.columns.count) right columns")
+    let plan = try JoinPlan(setup.tables, keepsUnmatched: keepsUnmatched)
+    let reducer = JoinReducer(plan)
+    var task = TaskCode(columns: plan.columns.joined().map(\.output)) {
+      TableMapper(
+        $0, setup.tables,
+        try JoinMapper(plan, $0.work, broadcast: setup.broadcast, readsValues: !$0.work.isSample))
+    } merge: { records, _, output in
+      try reducer.step(records, &output)
     }
-    let kept = [
-      Array(left.extraColumns.indices),
-      right.extraColumns.indices.filter { !right.columns.contains(right.extraColumns[$0]) },
-    ]
-    let cells = try zip(kept, setup.tables).map { kept, table in
-      try kept.map { try CellExport(keyCount + $0, of: table) }
-    }
-    let taken = ColumnNames(left.extraColumns)
-    let rightColumns = try kept[1].map {
-      var column = try right.outputColumn(right.extraColumns[$0])
-      if taken.index(of: column.name) != nil { column.name += "_right" }
-      return column
-    }
-    let rows = setup.writer(try left.extraColumns.map(left.outputColumn) + rightColumns)
-    let reducer = JoinReducer(rows, leftCount: kept[0].count, keepsUnmatched: keepsUnmatched)
-    var task = TaskCode(columns: rows.columns) { context in
-      var probes = KeyProbes(keyCount: keyCount, isEnabled: !context.work.isSample)
-      let mapper = ClosureMapper { row, _, pairs in
-        let (isLeft, isNull) = (row.table == 0, (0..<keyCount).contains { row.isNull($0) })
-        guard isLeft || !isNull else { return }
-        let tag: JoinTag = isNull ? .leftWithoutKey : isLeft ? .left : .right
-        for index in 0..<keyCount { try Self.appendKey(row, index, to: &pairs.key) }
-        pairs.key.append(tag.rawValue)
-        pairs.value.append(tag.rawValue)
-        try rows.write(
-          cells[row.table], of: row, from: isLeft ? 0 : kept[0].count, into: &pairs.value)
-        pairs.commit()
-        if !isNull { probes.add(row, to: &pairs) }
-      }
-      return TableMapper(context, setup.tables, mapper)
-    } merge: { records, limit, output in
-      try reducer.step(records, limit, &output)
-    }
-    task.groupLength = { $0.byteCount - 1 }
+    task.groupLength = { $0.byteCount - ($0.byte($0.byteCount - 1) == CYC_JOIN_DONE ? 0 : 1) }
     return task
   }
 
-  /// Keys match as text, unless the user has given them a type.
-  private static func appendKey(_ row: TableRow, _ index: Int, to key: inout ByteWriter) throws {
-    if !row.request.types.isEmpty {
-      let kind = row.request.types[row.names[index]]?.kind
-      if kind == .number, let number = try row.number(index) {
-        try row.replace(index, isLiteral: false) { $0.append(number.trimmed.description) }
-      } else if kind == .date, let date = try row.date(index) {
-        try row.replace(index, isLiteral: false) { date.canonical.write(into: &$0) }
-      }
+  /// The pairs of the small table, if there is one. Its own map tasks still report its faults.
+  func broadcast(_ setup: JobSetup, _ files: [InputFile], memoryBytes: Int) throws -> [UInt8] {
+    let sides = setup.tables.map { table in
+      InputSplit(segments: files.filter { table.sources.contains($0.source) }.map(\.segment))
     }
-    key.appendKey(row[index])
-  }
-}
-
-/// What a record of a join is. Those of one key sort in this order.
-enum JoinTag: UInt8 { case right, rightProbe, left, leftWithoutKey, leftProbe }
-
-/// Finds keys that differ only in form, such as 1.0 and 1, or OSLO and Oslo.
-///
-/// A key that is not in canonical form sends a probe to the key that is, where the reducer sees all
-/// its forms. A task sends only so many, which are all where such keys are rare.
-private struct KeyProbes {
-  let keyCount: Int
-  let isEnabled: Bool
-  /// For each table.
-  private var left = [10_000, 10_000]
-
-  init(keyCount: Int, isEnabled: Bool) { (self.keyCount, self.isEnabled) = (keyCount, isEnabled) }
-
-  mutating func add(_ row: TableRow, to pairs: inout PairWriter) {
-    guard isEnabled, left[row.table] > 0, !(0..<keyCount).allSatisfy({ Self.isPlain(row[$0]) })
-    else { return }
-    left[row.table] -= 1
-    let tag: JoinTag = row.table == 0 ? .leftProbe : .rightProbe
-    pairs.value.append(tag.rawValue)
-    for index in 0..<keyCount {
-      pairs.value.appendKey(row[index])
-      let (text, date) = (row[index].copied(), row.rules(index).dates.read(row[index]))
-      let number = CellText.isNumber(text) ? (try? row.number(index)) ?? BigDecimal(text) : nil
-      if number == nil, date.isDate {
-        date.canonical.write(into: &pairs.key)
-        pairs.key.append(0)
-      } else {
-        let form = Array((number?.trimmed.description ?? ColumnNames.fold(text.text)).utf8)
-        pairs.key.appendKey(form.rawSpan)
-      }
+    let small = sides[0].byteCount < sides[1].byteCount ? 0 : 1
+    // Every map task builds the hash table again, so it must be small beside a split too.
+    let limit = min(memoryBytes / 16, 16 << 20)
+    guard sides[small].byteCount <= min(limit, sides[1 - small].byteCount / 4) else { return [] }
+    let context = try MapContext(
+      sampling: JobCode(Self.self), InputAccess(encoding: setup.encoding), windowBytes: 512 << 10)
+    let plan = try JoinPlan(setup.tables, keepsUnmatched: keepsUnmatched)
+    let mapper = TableMapper(context, setup.tables, try JoinMapper(plan, context.work))
+    mapper.begin(sides[small])
+    while let log = context.work.log, log.byteCount <= limit, let hasMore = try? mapper.step() {
+      if !hasMore { return try log.sortedRecords() + [UInt8(small)] }
     }
-    pairs.key.append(tag.rawValue)
-    pairs.commit()
-  }
-
-  private static func isPlain(_ cell: RawSpan) -> Bool {
-    !cell.isPadded && cell.allSatisfy { $0.isDigit || (0x5F...0x7A).contains($0) }
+    return []
   }
 }

@@ -83,7 +83,7 @@ enum Centres {
 private let incomplete = JobCounter(0, "rows with a missing coordinate")
 
 /// Reads each row as a point, and emits what it has gathered at the end of the task.
-private final class PointMapper: RowMapper {
+private final class PointMapper: BatchMapper {
   private let work: MapWork
   private let take: ([Double]) -> Void
   private let emit: (inout PairWriter) -> Void
@@ -99,14 +99,25 @@ private final class PointMapper: RowMapper {
     [TableRequest(columns, extra: columns.isEmpty ? .numeric : .nothing)]
   }
 
-  func map(_ row: TableRow, text: RawSpan, into _: inout PairWriter) throws {
-    point.removeAll(keepingCapacity: true)
-    for index in row.names.indices {
-      guard let value = try row.double(index) else { return work.memory.count(incomplete.index, 1) }
-      guard abs(value) < 1e150 else { throw row.fault(index, "is too large to square") }
-      point.append(value)
+  func map(_ batch: TableBatch) {
+    let (rows, request) = (batch.rows, batch.row.request)
+    let cells = (request.columns + request.extraColumns).map(batch.index)
+    let columns = cells.map { index in
+      let column = rows.convert(batch.numbers(index), to: .double)
+      // What overflows is infinite, and is rejected below.
+      _ = rows.takeIrregular()
+      let before = rows.select()
+      rows.keep(nulls: false, of: column)
+      work.memory.count(incomplete.index, before - rows.select())
+      return column
     }
-    take(point)
+    batch.visit(0..<rows.count) { row in
+      point.removeAll(keepingCapacity: true)
+      for index in columns.indices { point.append(columns[index].double(row)) }
+      guard let large = point.firstIndex(where: { abs($0) >= 1e150 }) else { return take(point) }
+      batch.requireCells(cells[large])
+      throw batch.row.fault(cells[large], "is too large to square")
+    }
   }
 
   func flush(isLast: Bool) throws {
@@ -201,7 +212,8 @@ struct KMeansRound: TableJob {
           [cluster, Int(count)].map { BigDecimal(Int128($0), scale: 0) }
           + centre.compactMap { BigDecimal($0) }
         for (column, cell) in cells.enumerated() {
-          rows.write(column, number: cell, into: &output.text)
+          rows.write(
+            column, bytes: Array(cell.description.utf8), isLiteral: true, into: &output.text)
         }
         rows.end(&output.text)
         output.endRecord()

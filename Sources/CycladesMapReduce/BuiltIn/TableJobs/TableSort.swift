@@ -33,108 +33,56 @@ extension TableSort: TableJob {
   func task(_ setup: JobSetup) throws -> TaskCode {
     let table = setup.tables[0]
     let groupCount = table.columnCount(ofFirst: groups.count)
+    let grouped = try table.columns.prefix(groupCount).map { ($0, try table.keyType(of: $0)) }
     let keys = try table.terms[groups.count..<groups.count + order.count].joined().map {
-      try SortColumn($0, table, isNumeric: isNumeric, isDescending: isDescending)
+      try SortColumn($0, table, self)
     }
-    let names = (table.columns + table.extraColumns).dropFirst(groupCount + keys.count)
-    let cells = try names.indices.map { try CellExport($0, of: table, keepsAllRows: limit == nil) }
-    let rows = setup.writer(try names.map(table.outputColumn))
-    let mapper = ClosureMapper { row, _, pairs in
-      for index in 0..<groupCount { pairs.key.appendKey(row[index]) }
-      for key in keys where try !key.append(row, to: &pairs.key) {
-        guard limit == nil else { return pairs.rollBack() }
-        // Missing values come last in both directions.
-        pairs.key.append(0xFF)
-      }
-      try rows.write(cells, of: row, into: &pairs.value)
-      pairs.commit()
+    let copies = try (table.columns + table.extraColumns).dropFirst(groupCount + keys.count).map {
+      try CopiedColumn($0, of: table, keepsAllRows: limit == nil)
     }
-    var (group, kept) = (GroupTracker(), 0)
-    var task = TaskCode(columns: rows.columns) {
-      TableMapper($0, setup.tables, mapper)
+    let writer = BatchWriter(copying: copies)
+    let group = PackedFields(grouped.map { .key($0.1) })
+    var first = limit.map { FirstRows(limit: $0, of: group) }
+    var task = TaskCode(columns: copies.map(\.output)) {
+      TableMapper(
+        $0, setup.tables,
+        try SortMapper(groups: grouped, order: keys, columns: copies, limit: limit, $0.work))
     } merge: { records, _, output in
-      try records.withRecords { key, row in
-        let cells = key.extracting(first: key.keyEnd(ofCells: groupCount))
-        if !group.continues(cells) {
-          group.begin(cells)
-          kept = 0
-        }
-        guard kept < limit ?? .max else { return }
-        kept += 1
-        output.text.append(row)
-        rows.end(&output.text)
-        output.endRecord()
-      }
+      try first?.copy(records, to: writer, &output) ?? writer.copy(records, into: &output)
     }
-    if limit != nil { task.groupLength = { $0.keyEnd(ofCells: groupCount) } }
+    if limit != nil { task.groupLength = { group.length(in: $0) } }
     return task
   }
 }
 
-/// One key of a sort, with its type and direction.
-private struct SortColumn {
-  private let cell: Int
-  private let isDescending: Bool
-  private let order: Order
+/// Keeps the first rows of each group, of those that all map tasks kept.
+private struct FirstRows {
+  private let limit: Int
+  private let fields: PackedFields
+  private var group: [UInt8] = []
+  private var count = 0
 
-  private enum Order {
-    case text, number, date
-    /// Dates that nobody declared. Words among them, such as "never", sort as text.
-    case likelyDate
-    /// Text whose first rows have no digits, so that dates may follow.
-    case words
-    /// Text that has dates in it, or for a ranking begins with an ISO date.
-    case partialDate(ranks: Bool)
+  init(limit: Int, of fields: PackedFields) {
+    self.limit = limit
+    self.fields = fields
   }
 
-  init(_ term: ColumnTerm, _ table: TableRequest, isNumeric: Bool, isDescending: Bool) throws {
-    let (name, profile) = (term.names[0], table.profile[term.names[0]])
-    (cell, self.isDescending) = (term.cell, term.isDescending ?? isDescending)
-    if let kind = term.kind ?? table.types[name]?.kind {
-      order = kind == .text ? .text : kind == .date ? .date : .number
-    } else if profile.partialDates * 2 > profile.values {
-      order = .partialDate(ranks: isNumeric)
-    } else if isNumeric {
-      order = try table.rankingKind(of: name) == .date ? .date : .number
-    } else if profile.values == profile.words, !table.profile.isComplete {
-      order = .words
-    } else {
-      // Months, and seasons such as 2019-20, are in order as text.
-      let hasDates = (profile.dates - profile.months) * 2 >= max(1, profile.values - profile.words)
-      order = !hasDates ? .text : profile.kind == .date ? .likelyDate : .partialDate(ranks: false)
-    }
-  }
-
-  /// Returns false if the value is missing.
-  func append(_ row: TableRow, to key: inout ByteWriter) throws -> Bool {
-    let start = key.used
-    switch order {
-    case .number:
-      if let number = row.plainNumber(cell) {
-        key.appendKey(number)
-      } else {
-        guard let number = try row.number(cell) else { return false }
-        key.appendKey(number)
+  /// Takes the next records. Returns false after the last.
+  mutating func copy(_ records: GroupCursor, to writer: BatchWriter, _ output: inout ReduceOutput)
+    throws -> Bool
+  {
+    let hasMore = try records.withRecords { key, row in
+      if count == 0 || !key.extracting(first: group.count).equals(group) {
+        group.removeAll(keepingCapacity: true)
+        group.append(span: key.extracting(first: fields.length(in: key)))
+        count = 0
       }
-    case .date:
-      guard let date = try row.date(cell) else { return false }
-      key.appendKey(date)
-    case .likelyDate where row[cell].hasDigit:
-      if let date = try row.date(cell) { key.appendKey(date) } else { key.append(0) }
-    case .words where DateFormat().read(row[cell]).isDate:
-      throw row.fault(cell, "is a date", .unproven)
-    case .partialDate(let ranks):
-      if ranks, row.isMissing(cell) { return false }
-      if ranks, !row[cell].extracting(first: 4).allSatisfy(\.isDigit) {
-        throw row.fault(cell, "is not a number or a date (see --type)")
-      }
-      row.warn(
-        "column \"\(row.names[cell])\" has dates among other text, and sorts as text (see --type)",
-        about: cell)
-      key.appendKey(row[cell])
-    case .text, .likelyDate, .words: key.appendKey(row[cell])
+      guard count < limit else { return }
+      count += 1
+      writer.append(row)
+      try writer.endRow(into: &output)
     }
-    if isDescending { key.invert(from: start) }
-    return true
+    if !hasMore { try writer.flush(into: &output) }
+    return hasMore
   }
 }

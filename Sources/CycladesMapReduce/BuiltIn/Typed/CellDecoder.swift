@@ -16,7 +16,7 @@ struct CellDecoder: Decoder, SingleValueDecodingContainer {
 
   func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw Self.notFlat }
   func singleValueContainer() -> any SingleValueDecodingContainer { self }
-  func decodeNil() -> Bool { owner.row.isMissing(column ?? 0) }
+  func decodeNil() -> Bool { owner.isNil(column ?? 0) }
 
   func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
     try owner.cell(type, column ?? 0, isWholeRow: column == nil)

@@ -8,6 +8,12 @@ internal import FoundationEssentials
 /// plainly the same, and any error hands the line over to it.
 @usableFromInline final class RowDecoder: FieldDecoder {
   let row: TableRow
+  /// The current row of the batch.
+  @safe @exclusivity(unchecked) var number = 0
+  private let batch: TableBatch
+  private let isStored: Bool
+  /// The columns of a batch of Parquet, with dates as instants.
+  @safe @exclusivity(unchecked) private var stored: [Column?] = []
   @usableFromInline let isJSON: Bool
   /// The cell of each of a `FieldDecodable` type's fields.
   @usableFromInline let cells: [Int?]
@@ -16,7 +22,10 @@ internal import FoundationEssentials
   /// The cell of each property that a `Decoder` has looked up.
   private var columns: [String: Int?] = [:]
 
-  init(_ row: TableRow, properties: [String]) {
+  init(_ batch: TableBatch, properties: [String]) {
+    let row = batch.row
+    self.batch = batch
+    isStored = row.layout.stored != nil
     let isJSON = row.layout.isJSON
     let names = ColumnNames(row.names)
     self.names = names
@@ -27,6 +36,36 @@ internal import FoundationEssentials
   }
 
   // MARK: Rows
+
+  func beginBatch() {
+    guard isStored else { return }
+    stored = row.names.indices.map { index in
+      guard let column = batch.storedColumn(index) else { return nil }
+      if column.type.kind == .text || !row.missing.isDefault { batch.requireCells(index) }
+      guard row.missing.isDefault else { return nil }
+      return column.type.columnKind == .date
+        ? batch.convert(column, to: .instant, index) : batch.rows.withoutNaN(column)
+    }
+  }
+
+  /// A stored value that has the wanted type. Any other is made ready to be read as text.
+  @inline(__always) private func storedValue<Value>(_ column: Int, _ read: (Column) -> Value?)
+    -> Value?
+  {
+    guard isStored, let values = stored[column], values.type.kind != .text else { return nil }
+    if !values.isNull(number), let value = read(values) { return value }
+    batch.requireCells(column)
+    return nil
+  }
+
+  /// A duration is its number of units.
+  private func storedInteger<Value: FixedWidthInteger>(_ column: Int) -> Value? {
+    storedValue(column) {
+      $0.type.isInteger || $0.type.kind == .duration ? Value(exactly: $0.exact(number)) : nil
+    }
+  }
+
+  private func requireText(_ column: Int) { _ = storedValue(column) { _ in Never?.none } }
 
   @usableFromInline func decode<Row: Decodable>(_ text: RawSpan) throws -> Row {
     guard isJSON else { return try Row(from: CellDecoder(owner: self)) }
@@ -69,7 +108,8 @@ internal import FoundationEssentials
   // MARK: Cells
 
   @usableFromInline func isNil(_ column: Int) -> Bool {
-    isJSON ? row.isLiteral(column) && row.byteCount(column) == 0 : row.isMissing(column)
+    if isStored, let isNull = stored[column]?.isNull(number) { return isNull }
+    return isJSON ? row.isLiteral(column) && row.byteCount(column) == 0 : row.isMissing(column)
   }
 
   @inlinable @inline(__always)
@@ -91,15 +131,18 @@ internal import FoundationEssentials
   }
 
   @usableFromInline func string(_ column: Int) throws -> String {
-    try checked(!isJSON || row.isVerbatimString(column) ? row.string(column) : nil, column, "text")
+    if isStored { requireText(column) }
+    return try checked(
+      !isJSON || row.isVerbatimString(column) ? row.string(column) : nil, column, "text")
   }
 
   @usableFromInline func int(_ column: Int) throws -> Int {
-    if !isJSON, let number = row.plainInteger(column) { return number }
+    if !isJSON, !isStored, let number = row.plainInteger(column) { return number }
     return try integer(Int.self, column)
   }
 
   private func integer<Value: FixedWidthInteger>(_: Value.Type, _ column: Int) throws -> Value {
+    if let value: Value = storedInteger(column) { return value }
     let plain = isJSON ? row.literalNumber(column) : row.plainNumber(column)
     var number = plain.flatMap { $0.scale == 0 ? $0.mantissa : nil }
     if number == nil, !isJSON { number = try row.number(column)?.mantissa(places: 0) }
@@ -108,6 +151,11 @@ internal import FoundationEssentials
   }
 
   @usableFromInline func double(_ column: Int) throws -> Double {
+    let value: Double? = storedValue(column) {
+      if $0.type == .double { return $0.double(self.number) }
+      return $0.type.isInteger || $0.type.kind == .duration ? Double($0.exact(self.number)) : nil
+    }
+    if let value { return value }
     if !isJSON, let number = row.plainNumber(column)?.double { return number }
     guard isJSON else { return try checked(row.double(column), column, "a number") }
     let number = row.literalNumber(column)?.double
@@ -116,14 +164,13 @@ internal import FoundationEssentials
   }
 
   @usableFromInline func bool(_ column: Int) throws -> Bool {
+    if let value = storedValue(column, { $0.type == .boolean ? $0.exact(number) != 0 : nil }) {
+      return value
+    }
     let text = row.string(column)
     if let value = Bool(text), !isJSON || row.isLiteral(column) { return value }
-    return try checked(isJSON ? nil : Self.booleans[text.lowercased()], column, "true or false")
+    return try checked(isJSON ? nil : CellText.boolean(text), column, "true or false")
   }
-
-  private static let booleans = [
-    "true": true, "yes": true, "1": true, "false": false, "no": false, "0": false,
-  ]
 
   @usableFromInline
   func other<Value: Decodable>(_ type: Value.Type, _ column: Int, isWholeRow: Bool) throws -> Value
@@ -138,21 +185,33 @@ internal import FoundationEssentials
     do {
       return try Value(from: CellDecoder(owner: self, column: isWholeRow ? nil : column))
     } catch is DecodingError {
+      requireText(column)
       throw row.fault(column, "is not a valid \(type)")
     }
   }
 
   private func decimal(_ column: Int) throws -> Decimal? {
-    try row.number(column).flatMap { $0.fixed == nil ? nil : Decimal(string: $0.description) }
+    requireText(column)
+    return try row.number(column).flatMap {
+      $0.fixed == nil ? nil : Decimal(string: $0.description)
+    }
   }
 
   private func date(_ column: Int) throws -> Date? {
+    if let instant = storedValue(column, { $0.type == .instant ? $0.exact(number) : nil }) {
+      let fraction = (instant % 1_000_000_000 + 1_000_000_000) % 1_000_000_000
+      return Date(
+        timeIntervalSince1970: Double((instant - fraction) / 1_000_000_000) + Double(fraction) / 1e9
+      )
+    }
     // Of JSON, only 2024-02-29T12:30:00Z.
     guard !isJSON || row.byteCount(column) == 20, let date = try row.date(column),
       !isJSON
         || date.has_t && date.zone == CYC_ZONE_Z && date.seconds > 0
           && row.string(column).hasSuffix("Z")
     else { return nil }
-    return Date(timeIntervalSince1970: Double(date.seconds) + Double(date.nanoseconds) / 1e9)
+    let seconds = date.zone == 0 ? batch.zone?.instant(ofLocal: date.seconds) : nil
+    return Date(
+      timeIntervalSince1970: Double(seconds ?? date.seconds) + Double(date.nanoseconds) / 1e9)
   }
 }

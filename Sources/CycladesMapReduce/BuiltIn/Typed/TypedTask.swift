@@ -98,7 +98,7 @@ extension JobRegistry {
   }
 }
 
-private final class TypedMapper: RowMapper {
+private final class TypedMapper: BatchMapper {
   private let body: TypedTask.Map
   private let properties: [String]
   private let packer: ValuePacker?
@@ -110,9 +110,16 @@ private final class TypedMapper: RowMapper {
     packer = properties == nil ? nil : ValuePacker()
   }
 
-  func map(_ row: TableRow, text: RawSpan, into pairs: inout PairWriter) throws {
-    if decoder?.row !== row { decoder = RowDecoder(row, properties: properties) }
-    try body(decoder!, text, packer, &pairs)
+  func map(_ batch: TableBatch) throws {
+    if decoder?.row !== batch.row { decoder = RowDecoder(batch, properties: properties) }
+    guard let decoder else { return }
+    decoder.beginBatch()
+    var pairs = PairWriter(work)
+    batch.visitAll(work.memory) { number, text in
+      decoder.number = number
+      try body(decoder, text, packer, &pairs)
+    }
+    try work.windowDone(records: 0, overflowed: pairs.flush())
   }
 
   func flush(isLast: Bool) throws {

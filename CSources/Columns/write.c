@@ -1,0 +1,109 @@
+// Lines of CSV, TSV and JSON.
+#include "internal.h"
+
+INLINE bool is_blank(uint8_t byte) { return byte == ' ' || byte == '\t'; }
+
+static uint8_t *put_json_string(uint8_t *out, cyc_cell cell) {
+  *out++ = '"';
+  for (uint32_t at = 0; at < cell.length; at++) {
+    uint8_t byte = cell.bytes[at];
+    if (byte < ' ') {
+      out = (uint8_t *)stpcpy((char *)out, byte < 16 ? "\\u000" : "\\u001");
+      byte = (uint8_t)"0123456789abcdef"[byte & 15];
+    } else if (byte == '"' || byte == '\\') {
+      *out++ = '\\';
+    }
+    *out++ = byte;
+  }
+  *out++ = '"';
+  return out;
+}
+
+static bool is_formula(const cyc_cell_format *format, cyc_cell cell) {
+  if (format->is_number == NULL) return false;
+  uint32_t at = 0;
+  while (at < cell.length && cell.bytes[at] == ' ') at++;
+  return at < cell.length && memchr("=+-@\t\r\n", cell.bytes[at], 7)
+    && !format->is_number(cell.bytes, cell.length);
+}
+
+static bool needs_quotes(const cyc_cell_format *format, cyc_cell cell) {
+  // Readers skip an empty line.
+  if (cell.length == 0) return format->is_alone;
+  if (is_blank(cell.bytes[0]) || is_blank(cell.bytes[cell.length - 1])) return true;
+  for (uint32_t at = 0; at < cell.length; at++) {
+    uint8_t byte = cell.bytes[at];
+    if (byte == format->separator || byte == '"' || byte == '\n' || byte == '\r') return true;
+    if (byte == ',' && format->is_alone) return true;
+  }
+  return format->is_doubtful && cyc_ambiguous_mark(cell) == '.';
+}
+
+static uint8_t *put_cell(uint8_t *out, const cyc_cell_format *format, cyc_cell cell) {
+  if (format->separator == 0) {
+    if (!(cell.flags & CYC_CELL_JSON)) return put_json_string(out, cell);
+    if (cell.length == 0) return mempcpy(out, "null", 4);
+    return mempcpy(out, cell.bytes, cell.length);
+  }
+  bool escapes = is_formula(format, cell);
+  if (!escapes && !needs_quotes(format, cell)) {
+    return cell.length > 0 ? mempcpy(out, cell.bytes, cell.length) : out;
+  }
+  *out++ = '"';
+  if (escapes) *out++ = '\'';
+  for (uint32_t at = 0; at < cell.length; at++) {
+    if (cell.bytes[at] == '"') *out++ = '"';
+    *out++ = cell.bytes[at];
+  }
+  *out++ = '"';
+  return out;
+}
+
+static size_t bound(const cyc_cell_format *format, size_t cells, size_t bytes) {
+  return cells * (format->prefix_length + 6) + bytes * (format->separator == 0 ? 6 : 2);
+}
+
+void cyc_write_cell(const cyc_cell_format *format, cyc_cell cell, cyc_bytes *text) {
+  uint8_t *out = reserve(text, bound(format, 1, cell.length));
+  commit(text, put_cell(copy(out, format->prefix, format->prefix_length), format, cell));
+}
+
+// Whether no cell needs a look. Every byte that calls for quotes is at most a comma.
+static bool is_plain(const cyc_cell_format *format, const uint8_t *bytes, size_t length) {
+  if (!format->separator || format->is_alone || format->is_doubtful || format->is_number) {
+    return false;
+  }
+  uint8_t least = 0xFF;
+  for (size_t at = 0; at < length; at++) least = bytes[at] < least ? bytes[at] : least;
+  return least > ',';
+}
+
+void cyc_write_rows(cyc_batch *batch, const cyc_column *columns, const cyc_cell_format *formats,
+  uint32_t width, cyc_bytes *text) {
+  bool *plain = cyc_batch_allocate(batch, width);
+  size_t bytes = 0;
+  for (uint32_t i = 0; i < width; i++) {
+    size_t length = cyc_column_bytes(batch, &columns[i]);
+    plain[i] = is_plain(&formats[i], columns[i].values, length);
+    bytes += bound(&formats[i], batch->count, length);
+  }
+  const uint8_t separator = formats[0].separator;
+  uint8_t *out = reserve(text, bytes);
+  for (uint32_t row = 0, count = batch->count; row < count; row++) {
+    for (uint32_t i = 0; i < width; i++) {
+      const cyc_column *column = &columns[i];
+      if (LIKELY(plain[i])) {
+        const int32_t start = column->offsets[row], end = column->offsets[row + 1];
+        *out = separator;
+        out = copy(out + (i > 0), (const uint8_t *)column->values + start, (size_t)(end - start));
+        continue;
+      }
+      cyc_cell cell = bytes_at(column, row);
+      if (!cyc_is_valid(column, row)) cell.flags = CYC_CELL_JSON;
+      out = put_cell(copy(out, formats[i].prefix, formats[i].prefix_length), &formats[i], cell);
+    }
+    if (separator == 0) *out++ = '}';
+    *out++ = '\n';
+  }
+  commit(text, out);
+}

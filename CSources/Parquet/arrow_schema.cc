@@ -1,0 +1,89 @@
+// The Arrow schema in a file's metadata, for what Parquet's own types cannot say.
+#include <arrow/io/memory.h>
+#include <arrow/ipc/dictionary.h>
+#include <arrow/ipc/reader.h>
+#include <arrow/ipc/writer.h>
+#include <arrow/util/base64.h>
+#include <arrow/util/key_value_metadata.h>
+#include <parquet/arrow/schema.h>
+
+#include "types.h"
+
+namespace cyclades {
+
+static constexpr char schema_key[] = "ARROW:schema";
+
+static const arrow::FieldVector &children_of(const arrow::DataType &type) {
+  return type.id() == arrow::Type::MAP ? type.field(0)->type()->fields() : type.fields();
+}
+
+static void apply_arrow_types(const arrow::FieldVector &stored, std::vector<Field> &fields) {
+  for (size_t i = 0; stored.size() == fields.size() && i < fields.size(); i++) {
+    Field &field = fields[i];
+    const arrow::DataType *type = stored[i]->type().get();
+    if (type->id() == arrow::Type::DICTIONARY) {
+      type = static_cast<const arrow::DictionaryType *>(type)->value_type().get();
+    }
+    if (type->id() == arrow::Type::TIMESTAMP && field.type.kind == CYC_TYPE_TIMESTAMP) {
+      const std::string &zone = static_cast<const arrow::TimestampType *>(type)->timezone();
+      if (field.type.is_utc && zone != "UTC") field.zone = zone;
+    }
+    bool is_int64 = field.type.kind == CYC_TYPE_INTEGER && field.type.width == 64;
+    if (type->id() == arrow::Type::DURATION && is_int64) {
+      int scale = 3 * static_cast<const arrow::DurationType *>(type)->unit();
+      field.type = {CYC_TYPE_DURATION, 0, scale, false};
+    }
+    apply_arrow_types(children_of(*type), field.children);
+  }
+}
+
+// A schema that this Arrow cannot read is ignored, because the Parquet types hold without it.
+void read_arrow_schema(const parquet::FileMetaData &file, std::vector<Field> &fields) {
+  const auto &metadata = file.key_value_metadata();
+  int index = metadata ? metadata->FindKey(schema_key) : -1;
+  if (index < 0) return;
+  arrow::Result<std::string> bytes = arrow::util::base64_decode(metadata->value(index));
+  if (!bytes.ok()) return;
+  arrow::io::BufferReader input(std::make_shared<arrow::Buffer>(*bytes));
+  arrow::ipc::DictionaryMemo dictionaries;
+  auto schema = arrow::ipc::ReadSchema(&input, &dictionaries);
+  if (schema.ok()) apply_arrow_types((*schema)->fields(), fields);
+}
+
+static bool needs_arrow_type(const Field &field) {
+  return !field.zone.empty() || field.type.kind == CYC_TYPE_DURATION
+    || std::ranges::any_of(field.children, needs_arrow_type);
+}
+
+static arrow::FieldVector with_arrow_types(
+  arrow::FieldVector inferred, const std::vector<Field> &fields) {
+  for (size_t i = 0; i < fields.size(); i++) {
+    const Field &field = fields[i];
+    if (!needs_arrow_type(field)) continue;
+    auto type = inferred.at(i)->type();
+    auto children = with_arrow_types(children_of(*type), field.children);
+    auto unit = arrow::TimeUnit::type(field.written_scale() / 3);
+    switch (field.form) {
+    case Field::structure: type = arrow::struct_(children); break;
+    case Field::list: type = arrow::list(children.at(0)); break;
+    case Field::map: type = arrow::map(children.at(0)->type(), children.at(1)); break;
+    case Field::scalar:
+      type = field.zone.empty() ? arrow::duration(unit) : arrow::timestamp(unit, field.zone);
+    }
+    inferred[i] = inferred[i]->WithType(type);
+  }
+  return inferred;
+}
+
+std::shared_ptr<const arrow::KeyValueMetadata> arrow_metadata(
+  const parquet::SchemaDescriptor &schema, const std::vector<Field> &fields) {
+  if (std::ranges::none_of(fields, needs_arrow_type)) return nullptr;
+  std::shared_ptr<arrow::Schema> inferred;
+  PARQUET_THROW_NOT_OK(parquet::arrow::FromParquetSchema(&schema, &inferred));
+  arrow::Schema whole(with_arrow_types(inferred->fields(), fields));
+  PARQUET_ASSIGN_OR_THROW(
+    auto bytes, arrow::ipc::SerializeSchema(whole, arrow::system_memory_pool()));
+  return arrow::key_value_metadata({schema_key}, {arrow::util::base64_encode(bytes->ToString())});
+}
+
+} // namespace cyclades

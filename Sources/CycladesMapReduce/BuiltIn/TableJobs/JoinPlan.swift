@@ -1,0 +1,64 @@
+/// The keys and columns of a join, given their types.
+struct JoinPlan {
+  /// The type in which each key of the left table matches that of the right one.
+  private(set) var keyTypes: [StoredType] = []
+  /// The columns of the output that come from the left table, and from the right one.
+  let columns: [[CopiedColumn]]
+  let tables: [TableRequest]
+  let keepsUnmatched: Bool
+
+  init(_ tables: [TableRequest], keepsUnmatched: Bool) throws {
+    self.tables = tables
+    self.keepsUnmatched = keepsUnmatched
+    let (left, right) = (tables[0], tables[1])
+    guard right.columns.count == left.columns.count else {
+      throw MapReduceError(
+        .usage, "--on names \(left.columns.count) left and \(right.columns.count) right columns")
+    }
+    let taken = ColumnNames(left.extraColumns)
+    columns = [
+      try left.extraColumns.map { try CopiedColumn($0, of: left) },
+      try right.extraColumns.filter { !right.columns.contains($0) }.map {
+        var column = try CopiedColumn($0, of: right)
+        if taken.index(of: $0) != nil { column.output.name += "_right" }
+        return column
+      },
+    ]
+    keyTypes = try left.columns.indices.map(keyType)
+  }
+
+  /// Whether keys may differ only in form: they match as text, and are not all stored strings.
+  var checksForms: Bool {
+    keyTypes.allSatisfy { $0 == .text }
+      && tables.contains { table in
+        table.columns.contains { table.nativeType(of: $0)?.isString != true }
+      }
+  }
+
+  private func keyType(_ key: Int) throws -> StoredType {
+    let names = tables.map { $0.columns[key] }
+    let types = try zip(tables, names).map { try $0.keyType(of: $1) }
+    if types[0] == types[1] { return types[0] }
+    if let side = types.firstIndex(where: \.isString), !types[1 - side].isString {
+      // The type of one side decides for text of the other, unless that is known to be strings.
+      let type = types[1 - side]
+      guard tables[side].givenKind(of: names[side]) == nil else { return .text }
+      return type.columnKind == .number
+        ? .number : type.columnKind == .date ? .instant : type == .boolean ? type : .text
+    }
+    let common = types[0].unified(with: types[1])
+    if types.allSatisfy({ $0.columnKind == .number }) {
+      // A float cannot hold every integer.
+      let isExact = types.count { $0.kind == .float } != 1 && !types.contains(.number)
+      return common.flatMap { isExact && !$0.isWideDecimal ? $0 : nil } ?? .number
+    }
+    if let common { return common }
+    let sides = (0..<2).map { side in
+      let file = tables[side].profile[names[side]].storedIn
+      return "column \(names[side].utf8.excerpt())\(file.isEmpty ? "" : " of '\(file)'") has the "
+        + "type \(types[side])"
+    }
+    throw MapReduceError(
+      .input, "cannot join: \(sides[0]), but \(sides[1]); choose one with --type")
+  }
+}

@@ -1,0 +1,107 @@
+/// One key of a sort, with its type and direction.
+struct SortColumn {
+  let name: String
+  private(set) var warning: String?
+  private let isDescending: Bool
+  private let order: Order
+
+  private enum Order {
+    /// Missing values come last in both directions, and have no rank.
+    case ranked(StoredType)
+    /// Null is the least value, as empty text is.
+    case plain(StoredType)
+    /// Dates that nobody declared. Words among them, such as "never", sort as text.
+    case likelyDate
+    /// Text whose first rows have no digits, so that dates may follow.
+    case words
+    /// Text to rank by, which must begin with an ISO date.
+    case partialDate
+  }
+
+  init(_ term: ColumnTerm, _ table: TableRequest, _ job: TableSort) throws {
+    name = term.names[0]
+    isDescending = term.isDescending ?? job.isDescending
+    let profile = table.profile[name]
+    let asText = "column \"\(name)\" has dates among other text, and sorts as text (see --type)"
+    let type = try table.keyType(of: name, as: term.kind)
+    if let kind = term.kind ?? table.types[name]?.kind {
+      order = kind == .text ? .plain(type) : .ranked(type)
+    } else if table.givenKind(of: name) != nil, type.isString, job.isNumeric, job.limit == nil {
+      // --numeric asks for the values that stored strings spell.
+      order = .ranked(profile.dates > profile.numbers ? .instant : .number)
+    } else if table.givenKind(of: name) != nil {
+      let isQuantity = type.columnKind == .number || type.kind == .duration
+      order = isQuantity || job.isNumeric ? .ranked(type) : .plain(type)
+      if type.isString { warning = table.textOrderWarning(for: name) }
+    } else if profile.partialDates * 2 > profile.values {
+      order = job.isNumeric ? .partialDate : .plain(.text)
+      warning = asText
+    } else if job.isNumeric {
+      order = .ranked(try table.rankingKind(of: name) == .date ? .instant : .number)
+    } else if profile.values == profile.words, !table.profile.isComplete {
+      order = .words
+    } else if (profile.dates - profile.months) * 2 < max(1, profile.values - profile.words) {
+      // Months, and seasons such as 2019-20, are in order as text.
+      order = .plain(.text)
+      warning = table.textOrderWarning(for: name)
+    } else {
+      order = profile.kind == .date ? .likelyDate : .plain(.text)
+      if profile.kind != .date { warning = asText }
+    }
+  }
+
+  var fields: [PackedField] {
+    switch order {
+    case .ranked(let type): [.key(type, isDescending: isDescending, hasNullsLast: true)]
+    case .partialDate: [.key(.text, isDescending: isDescending, hasNullsLast: true)]
+    case .plain(let type): [.key(type, isDescending: isDescending)]
+    case .words: [.key(.text, isDescending: isDescending)]
+    case .likelyDate: [.instant, .text].map { .key($0, isDescending: isDescending) }
+    }
+  }
+
+  /// The columns of `fields`. With `dropsUnranked`, rows without a value are left out.
+  func read(_ batch: TableBatch, dropsUnranked: Bool) -> [Column] {
+    let (row, index) = (batch.row, batch.index(name))
+    let column: Column
+    switch order {
+    case .plain(let type): return [batch.keys(name, as: type)]
+    case .likelyDate: return datesAndWords(batch, index)
+    case .words:
+      batch.visit(batch.find(.digit, in: index)) { _ in
+        if DateFormat().read(row[index]).isDate { throw row.fault(index, "is a date", .unproven) }
+        if row.rules(index).profile.values == 0 {
+          throw row.fault(index, "is the column's first value", .unproven)
+        }
+      }
+      return [batch.text(index)]
+    case .ranked(let type): column = batch.presentValues(name, as: type)
+    case .partialDate:
+      column = batch.rows.nullable(batch.text(index))
+      batch.visit(0..<batch.rows.count) {
+        if row.isMissing(index) { return column.setNull($0) }
+        guard row[index].extracting(first: 4).allSatisfy(\.isDigit) else {
+          throw row.fault(index, "is not a number or a date (see --type)")
+        }
+      }
+    }
+    if dropsUnranked { batch.rows.keep(nulls: false, of: column) }
+    return [column]
+  }
+
+  /// Among the words, dates sort where ISO 8601 would.
+  private func datesAndWords(_ batch: TableBatch, _ index: Int) -> [Column] {
+    let dates = batch.rows.nullable(
+      batch.convert(batch.dates(index, skipsWords: true), to: .instant, index))
+    let some = batch.find(.noDigit, in: index)
+    guard !some.isEmpty else { return [dates, batch.rows.nulls(.text)] }
+    let words = batch.rows.nullable(batch.text(index))
+    for number in 0..<batch.rows.count { words.setNull(number) }
+    let row = batch.row
+    batch.visit(some) {
+      dates.setInfinite($0, isNegative: row[index].isEmpty || row[index].byte(0) < .zeroDigit)
+      words.setNull($0, false)
+    }
+    return [dates, words]
+  }
+}

@@ -1,0 +1,29 @@
+internal import CCycladesColumns
+internal import CCycladesShuffle
+
+extension MapWork {
+  /// Lets a loop append pairs to the task's output.
+  func withPairs<Result>(_ body: (inout cyc_pairs) -> Result) throws -> Result {
+    var pairs = unsafe cyc_pairs(log: log?.raw, partitioner: log?.partitioner.raw, is_full: false)
+    let result = unsafe body(&pairs)
+    if unsafe pairs.is_full { throw PairLog.full }
+    return result
+  }
+
+  /// Emits a pair for each selected row.
+  func emit(_ batch: Batch, key: PackedFields, value: PackedFields) throws {
+    try unsafe withPairs { unsafe cyc_emit_rows(batch.raw, key.raw, value.raw, &$0) }
+  }
+
+  /// Empties an operator, whose `emit` returns true while it has more.
+  ///
+  /// The operator may take all the memory for pairs. The log then gets the share of a merge's
+  /// pieces, which a map task does not have.
+  func drain(_ emit: (inout cyc_pairs) -> Bool) throws {
+    var hasMore = true
+    while hasMore {
+      hasMore = try unsafe withPairs(emit)
+      if log?.byteCount ?? 0 > flushBytes / 3 { try flush() }
+    }
+  }
+}

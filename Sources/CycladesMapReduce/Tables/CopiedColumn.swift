@@ -1,0 +1,84 @@
+internal import CCycladesColumns
+
+/// A column that a job passes on. It means in the output what it meant in the input.
+struct CopiedColumn {
+  let name: String
+  var output: OutputColumn
+  /// Its type in the shuffle.
+  let type: StoredType
+  private let declared: ColumnKind?
+  private let format: TableOutput
+  /// Whether the rows that prove a decimal comma reach the output too.
+  private let keepsProof: Bool
+
+  init(_ name: String, of table: TableRequest, keepsAllRows: Bool = false) throws {
+    self.name = name
+    output = try table.outputColumn(name)
+    declared = table.types[name]?.kind
+    format = table.output
+    keepsProof = keepsAllRows
+    if format.isParquet {
+      type = output.type
+    } else if format.isJSON && declared == .number {
+      type = .number
+    } else if let native = table.nativeType(of: name),
+      !MissingCells(table.options.missing).hasNumber,
+      native.columnKind != .number || !table.profile[name].isWidened
+    {
+      type = native
+    } else {
+      type = .text
+    }
+  }
+
+  /// Without `keepsLiterals`, JSON's 7 and null become the strings "7" and "".
+  func read(_ batch: TableBatch, keepsLiterals: Bool = true) -> Column {
+    guard type == .text else { return batch.values(name, as: type) }
+    let index = batch.index(name)
+    if format.isParquet {
+      guard batch.types[index]?.isString != true else { return batch.values(name, as: type) }
+      let isSeparated = batch.row.layout.dialect != nil
+      return batch.text(index, options: isSeparated ? CYC_EMPTY_IS_NULL : CYC_KEEP_NULLS)
+    }
+    // A declared type is checked, even though the cell keeps its spelling.
+    if declared == .number { _ = batch.numbers(index) }
+    if declared == .date { _ = batch.dates(index) }
+    let isStored = batch.types[index] != nil
+    if isStored, keepsLiterals { return batch.values(name, as: type) }
+    return batch.text(
+      index, options: keepsLiterals ? CYC_KEEP_NULLS | CYC_KEEP_LITERALS : 0,
+      editing: isStored ? [] : batch.find(.ambiguousMark, in: index)
+    ) { try clarify(batch.row, index) }
+  }
+
+  /// Rewrites 1.200 and 1,200 so that they have one reading, which is the input's.
+  private func clarify(_ row: TableRow, _ cell: Int) throws {
+    guard let mark = row[cell].ambiguousMark else { return }
+    let rules = row.rules(cell)
+    if mark == .point, rules.mark.map({ $0 == .point }) ?? !row.lacksDefaultMark(cell) { return }
+    if mark == .comma, rules.isProven && keepsProof { return }
+    guard declared ?? rules.profile.kind ?? .number == .number else { return }
+    if rules.mark == nil || declared ?? rules.profile.kind == nil {
+      try row.request.profile.requireComplete(row.fault(cell, "has two readings").message)
+    }
+    guard let known = rules.mark, mark == .comma || !rules.refusesGroups else {
+      guard output.isDoubtful else { return }
+      return row.warn(
+        row.fault(cell, "has two readings and is copied as text; see --decimal").message,
+        about: cell)
+    }
+    let text = row[cell].copied()
+    try row.replace(cell) {
+      $0.append(bytes: mark == known.byte ? text + [.zeroDigit] : text.filter { $0 != mark })
+    }
+  }
+}
+
+extension BatchWriter {
+  /// For rows that are these columns.
+  convenience init(copying columns: [CopiedColumn]) {
+    self.init(
+      columns.map { .value($0.type) },
+      columns.indices.map { ResultColumn(output: columns[$0].output, field: $0) })
+  }
+}

@@ -1,0 +1,301 @@
+internal import CCycladesColumns
+internal import CCycladesRows
+
+/// The current batch of one file, whose columns a job asks for by name and type.
+///
+/// Parquet fills `stored`. Text fills `cells`, which C loops parse when a column is first asked for;
+/// `row` then interprets the cells that have no common form. A row that fails is no longer live, and
+/// no later column looks at it.
+@safe final class TableBatch {
+  let rows: Batch
+  let row: TableRow
+  let capacity: Int
+  /// Row after row. A stored column has cells only if it must be read as text.
+  let cells: UnsafeMutablePointer<cyc_cell>
+  let stored: UnsafeMutablePointer<cyc_column>
+  /// Where each row of text is in `window`.
+  let places: UnsafeMutablePointer<cyc_row_place>
+  @exclusivity(unchecked) var window: UnsafePointer<UInt8>?
+  /// The type of each column in this file, if it stores one.
+  let types: [StoredType?]
+  /// The zone of times without an offset.
+  let zone: Zone?
+  private let indexes: [String: Int]
+  private var printed: Set<Int> = []
+  private var knownNumbers: [Int: Column] = [:]
+  private var failures: [(row: Int, error: any Error)] = []
+
+  init(_ row: TableRow, _ rows: Batch, zone: Zone?, for mapper: any BatchMapper) {
+    self.row = row
+    self.rows = rows
+    self.zone = zone
+    // A batch stays in the processor's cache.
+    capacity = min(max(64, 12_288 / max(1, row.names.count)), Batch.capacity)
+    types = row.names.indices.map { index in
+      row.storedType(index).map {
+        mapper.reads(row.names[index], $0) ? $0 : StoredType(kind: .null)
+      }
+    }
+    indexes = Dictionary(zip(row.names, 0...)) { first, _ in first }
+    unsafe cells = .allocate(capacity: capacity * row.names.count)
+    unsafe stored = .allocate(capacity: row.names.count)
+    unsafe places = .allocate(capacity: capacity)
+  }
+
+  deinit {
+    unsafe cells.deallocate()
+    unsafe stored.deallocate()
+    unsafe places.deallocate()
+  }
+
+  var width: Int { types.count }
+
+  func reset() {
+    rows.reset()
+    row.releaseScratch()
+    printed.removeAll(keepingCapacity: true)
+    knownNumbers.removeAll(keepingCapacity: true)
+  }
+
+  func index(_ name: String) -> Int {
+    guard let index = indexes[name] else { preconditionFailure("\(name) was not requested") }
+    return index
+  }
+
+  // MARK: Single rows
+
+  /// Adds a row of text, unless `load` finds that it is not data. Throwing rejects the row.
+  @inline(__always)
+  func addRow(
+    at place: cyc_row_place, _ load: (UnsafeMutableBufferPointer<cyc_cell>) throws -> Bool
+  ) {
+    let number = rows.count
+    let own = unsafe UnsafeMutableBufferPointer(start: cells + number * width, count: width)
+    do {
+      guard try unsafe load(own) else { return }
+    } catch {
+      unsafe own.initialize(repeating: cyc_cell(bytes: window, length: 0, flags: 0))
+      reject(number, error)
+    }
+    unsafe places[number] = place
+    rows.count += 1
+  }
+
+  func reject(_ number: Int, _ error: any Error) {
+    if rows.isLive(number) { failures.append((number, error)) }
+    rows.setLive(number, false)
+  }
+
+  func takeFailures() -> [(row: Int, error: any Error)] {
+    defer { failures = [] }
+    return failures.sorted { $0.row < $1.row }
+  }
+
+  /// Makes each of these rows the current one, if it is live. Throwing rejects the row.
+  @inline(__always) func visit(_ numbers: some Sequence<Int>, _ body: (Int) throws -> Void) {
+    for number in numbers where rows.isLive(number) {
+      unsafe row.move(to: cells + number * width)
+      do { try body(number) } catch { reject(number, error) }
+    }
+  }
+
+  /// The text of a row, which is empty in Parquet.
+  func text(ofRow number: Int) -> UnsafeRawBufferPointer {
+    guard let window = unsafe window else {
+      return unsafe UnsafeRawBufferPointer(start: nil, count: 0)
+    }
+    let place = unsafe places[number]
+    return unsafe UnsafeRawBufferPointer(start: window + Int(place.start), count: Int(place.length))
+  }
+
+  /// Visits all rows for a user's code. `memory` learns each row's text, for a crash report.
+  @inline(__always) func visitAll(_ memory: PairMemory, _ body: (Int, RawSpan) throws -> Void) {
+    visit(0..<rows.count) {
+      let text = unsafe text(ofRow: $0)
+      unsafe memory.record.pointee = text.baseAddress?.assumingMemoryBound(to: UInt8.self)
+      try body($0, unsafe RawSpan(_unsafeBytes: text))
+    }
+    unsafe memory.record.pointee = nil
+  }
+
+  /// Lets `row` read a column, whatever the file stores.
+  func requireCells(_ index: Int) {
+    guard let column = storedColumn(index), printed.insert(index).inserted else { return }
+    let text = convert(column, to: .text, index)
+    unsafe cyc_column_cells(
+      rows.raw, text.raw, cyc_cells(first: cells + index, stride: UInt32(width)))
+  }
+
+  private func cells(of index: Int) -> cyc_cells {
+    requireCells(index)
+    return unsafe cyc_cells(first: cells + index, stride: UInt32(width))
+  }
+
+  enum Suspicion { case ambiguousMark, missing, digit, noDigit, code, variant }
+
+  /// The live rows whose cell may be of a kind.
+  func find(_ suspicion: Suspicion, in index: Int) -> [Int] {
+    let cells = unsafe cells(of: index)
+    switch suspicion {
+    case .ambiguousMark: unsafe cyc_find_ambiguous(rows.raw, cells)
+    case .missing: unsafe cyc_find_words(rows.raw, cells, row.missing.words.filter)
+    case .digit, .noDigit: unsafe cyc_find_digits(rows.raw, cells, suspicion == .digit)
+    case .code: unsafe cyc_find_codes(rows.raw, cells)
+    case .variant: unsafe cyc_find_variants(rows.raw, cells)
+    }
+    return rows.takeIrregular()
+  }
+
+  // MARK: Columns
+
+  func storedColumn(_ index: Int) -> Column? {
+    guard let type = types[index] else { return nil }
+    return type.kind == .null ? rows.nulls(.text) : unsafe Column(stored[index], type)
+  }
+
+  /// The stored column, if it has values of this type without being read as text.
+  private func storedColumn(_ index: Int, for wanted: StoredType) -> Column? {
+    guard let type = types[index] else { return nil }
+    if type.kind == .null { return rows.nulls(wanted) }
+    let fits =
+      wanted.columnKind == .text
+      ? wanted.isString || wanted.kind == type.kind
+      : wanted.columnKind == type.columnKind && !row.missing.hasNumber
+        || wanted.columnKind == .number && type.kind == .duration
+    return fits ? storedColumn(index) : nil
+  }
+
+  /// A column's values. Text is what each cell says, even if that is a word for "missing".
+  func values(_ name: String, as type: StoredType) -> Column {
+    let index = index(name)
+    if type == .number { return numbers(index) }
+    if let column = storedColumn(index, for: type) { return convert(column, to: type, index) }
+    switch type.columnKind {
+    case .number: return convert(numbers(index), to: type, index)
+    case .date: return convert(dates(index), to: type, index)
+    case .text: return type == .boolean ? booleans(index) : text(index)
+    }
+  }
+
+  /// The same as keys, in which the text of the number 7 is the string "7".
+  func keys(_ name: String, as type: StoredType) -> Column {
+    var column = values(name, as: type)
+    unsafe column.raw.literals = nil
+    return column
+  }
+
+  /// The same, but NaN and the words for "missing" are null.
+  func presentValues(_ name: String, as type: StoredType) -> Column {
+    withoutMissing(keys(name, as: type), name)
+  }
+
+  func withoutMissing(_ values: Column, _ name: String) -> Column {
+    let index = index(name)
+    guard values.type.isString, types[index]?.isString != true || !row.missing.isDefault else {
+      return rows.withoutNaN(values)
+    }
+    let suspects = find(.missing, in: index)
+    guard !suspects.isEmpty else { return values }
+    let column = rows.nullable(values)
+    visit(suspects) { if row.isNull(index) { column.setNull($0) } }
+    return column
+  }
+
+  /// The same as `values`, but cells that are not of the type are null.
+  func lenientValues(_ name: String, as type: StoredType) -> Column {
+    let earlier = failures.count
+    let column = values(name, as: type)
+    for failure in failures[earlier...] where (failure.error as? MapReduceError)?.code == .job {
+      rows.setLive(failure.row, true)
+    }
+    failures.removeAll { rows.isLive($0.row) }
+    knownNumbers[index(name)] = nil
+    return column
+  }
+
+  /// The cells as text, with the `CYC_KEEP_` options. `edit` may replace the cell in some rows.
+  func text(
+    _ index: Int, options: UInt32 = 0, editing some: [Int] = [], _ edit: () throws -> Void = {}
+  ) -> Column {
+    let source = unsafe cells(of: index)
+    let originals = unsafe some.map { unsafe cells[$0 * width + index] }
+    visit(some) { _ in try edit() }
+    let column = unsafe Column(cyc_parse_text(rows.raw, source, options), .text)
+    for place in some.indices { unsafe cells[some[place] * width + index] = originals[place] }
+    return column
+  }
+
+  /// `advice` ends the error for other text.
+  func numbers(_ index: Int, advice: String = "") -> Column {
+    if let known = knownNumbers[index] { return known }
+    let column =
+      storedColumn(index, for: .number).map { rows.convert($0, to: .number) }
+      ?? parsedNumbers(index, advice: advice)
+    knownNumbers[index] = column
+    return column
+  }
+
+  private func parsedNumbers(_ index: Int, advice: String) -> Column {
+    let source = unsafe cells(of: index)
+    // The first number checks the column's rules, and opens the fast path.
+    for first in 0..<rows.count {
+      guard row.numberFormat(index).mark == 0, !row.missing.hasNumber else { break }
+      visit(first...first) { _ in _ = try row.number(index, advice: advice) }
+    }
+    var column = unsafe cyc_parse_numbers(rows.raw, source, row.numberFormat(index))
+    visit(rows.takeIrregular()) {
+      guard let number = try row.number(index, advice: advice) else { return }
+      unsafe cyc_set_number(rows.raw, &column, UInt32($0), number.description)
+    }
+    return unsafe Column(column, .number)
+  }
+
+  /// The dates in the type that the file has them in. With `skipsWords`, text without digits is null.
+  func dates(_ index: Int, skipsWords: Bool = false) -> Column {
+    if let column = storedColumn(index, for: .writtenDate) { return column }
+    let row = row
+    let format = row.rules(index).dates
+    var column = unsafe Column(
+      cyc_parse_dates(rows.raw, cells(of: index), format.order, format.pattern, zone?.raw),
+      .writtenDate)
+    visit(rows.takeIrregular()) {
+      if skipsWords, !row[index].hasDigit { return }
+      guard let date = try row.date(index) else { return }
+      unsafe cyc_set_date(&column.raw, UInt32($0), date, zone?.raw)
+    }
+    // A date such as 9999-12-31 may stand for a missing one.
+    guard row.missing.hasNumber else { return column }
+    column = rows.nullable(column)
+    visit(find(.missing, in: index)) { if row.isMissing(index) { column.setNull($0) } }
+    return column
+  }
+
+  private func booleans(_ index: Int) -> Column {
+    let column = unsafe Column(cyc_parse_booleans(rows.raw, cells(of: index)), .boolean)
+    visit(rows.takeIrregular()) { _ in
+      guard row.isMissing(index) else { throw row.fault(index, "is not true or false") }
+    }
+    return column
+  }
+
+  func convert(_ column: Column, to type: StoredType, _ index: Int) -> Column {
+    let converted = rows.convert(column, to: type, zone: type.isString ? nil : zone)
+    for number in rows.takeIrregular() {
+      let what =
+        type.isString
+        ? "a date outside the years 0 to 9999"
+        : "a value that overflows \(type), its type in the table (see --type)"
+      reject(
+        number, MapReduceError(.input, "column \(row.names[index].utf8.excerpt()) has \(what)"))
+    }
+    return converted
+  }
+
+  /// Rejects the rows in which a stored string is not UTF-8.
+  func checkEncoding(_ index: Int) {
+    guard types[index]?.kind == .text, unsafe stored[index].has_invalid else { return }
+    requireCells(index)
+    unsafe cyc_find_invalid(rows.raw, stored[index])
+    visit(rows.takeIrregular()) { _ in throw row.fault(index, "is not UTF-8") }
+  }
+}

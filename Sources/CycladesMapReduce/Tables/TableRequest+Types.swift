@@ -1,0 +1,108 @@
+/// The types of columns, for comparisons and for the output.
+extension TableRequest {
+  /// The type that holds a column's values in all files, if these store one and the user has not
+  /// asked for another.
+  func nativeType(of name: String, as wanted: ColumnKind? = nil) -> StoredType? {
+    guard let stored = profile[name].stored, !profile[name].isMixed else { return nil }
+    guard let kind = wanted ?? types[name]?.kind else { return stored }
+    return (kind == .text ? stored.isString : kind == stored.columnKind) ? stored : nil
+  }
+
+  /// What the user or a file says that a column is.
+  func givenKind(of name: String) -> ColumnKind? {
+    let stored = profile[name].stored?.columnKind
+    return types[name]?.kind ?? (stored == .text && profile[name].isMixed ? nil : stored)
+  }
+
+  /// That, or what most of its cells are. Nil if it has no values.
+  func kind(of name: String) throws -> ColumnKind? {
+    if let kind = givenKind(of: name) ?? profile[name].kind { return kind }
+    try profile.requireComplete("column \"\(name)\" begins with missing values")
+    return nil
+  }
+
+  /// The kind of a column whose least or greatest value is wanted. It is never guessed to be text,
+  /// because the bytes of "$9" are greater than those of "$10".
+  func rankingKind(of name: String) throws -> ColumnKind {
+    if let given = givenKind(of: name) { return given }
+    return try kind(of: name) == .date || profile[name].dates > profile[name].numbers
+      ? .date : .number
+  }
+
+  /// The type in which a column's values are equal or not. Nothing is guessed.
+  func keyType(of name: String, as wanted: ColumnKind? = nil) throws -> StoredType {
+    if let native = nativeType(of: name, as: wanted), !native.isWideDecimal {
+      guard native.isScalar else {
+        throw MapReduceError(
+          .input,
+          "input '\(profile[name].storedIn)' has the \(native) column \(name.utf8.excerpt()), "
+            + "which a job can only copy; name a struct's member as in 'user.id'")
+      }
+      return native
+    }
+    let kind = wanted ?? givenKind(of: name)
+    return kind == .number ? .number : kind == .date ? .instant : .text
+  }
+
+  /// The zone whose calendar applies to a column. Nil for UTC.
+  func calendar(of name: String) throws -> Zone? {
+    try options.timeZone.map { try Zone($0) } ?? storedZone(of: name)
+  }
+
+  private func storedZone(of name: String) throws -> Zone? {
+    guard let zone = profile[name].stored?.zone, !zone.isEmpty else { return nil }
+    return try Zone(zone, of: "input '\(profile[name].storedIn)', column \(name.utf8.excerpt())")
+  }
+
+  /// A warning for a column that is ordered as text, although it seems to hold something else.
+  func textOrderWarning(for name: String) -> String? {
+    let column = profile[name]
+    let areCodes = column.hasPadded && column.shortest == column.longest
+    let hasNumbers = column.kind == .number && !areCodes || column.currency != nil
+    let hasDates = column.kind == .date && !column.evidence.isDisjoint(with: .orders)
+    guard types[name] == nil, hasNumbers || hasDates else { return nil }
+    let kind: ColumnKind = hasDates ? .date : .number
+    return "column \(name.utf8.excerpt()) has \(kind.plural), but is ordered as text; choose with "
+      + "--type '\(name)=\(kind)' or --type '\(name)=text'"
+  }
+
+  /// A column that a job passes on.
+  func outputColumn(_ name: String) throws -> OutputColumn {
+    let column = profile[name]
+    if !output.isParquet, nativeType(of: name) != nil { _ = try storedZone(of: name) }
+    let hasMark = options.decimalMark ?? column.evidence.mark != nil
+    return OutputColumn(
+      name: name, type: try storedType(of: name),
+      isDoubtful: column.lacksDefault && !hasMark && givenKind(of: name) ?? column.kind == .number)
+  }
+
+  /// The Parquet type that holds every value of a column, if the output is Parquet.
+  func storedType(of name: String, as wanted: ColumnKind? = nil) throws -> StoredType {
+    let column = profile[name]
+    let kind = wanted ?? types[name]?.kind
+    guard output.isParquet, kind != .text else { return .text }
+    if let native = nativeType(of: name, as: kind) { return native }
+    if kind == .number, let stored = column.stored, stored.kind == .duration, !column.isMixed {
+      return StoredType(kind: .decimal, width: 38, scale: stored.scale)
+    }
+    try profile.requireComplete("Parquet needs the type of column \"\(name)\"")
+    func areAll(_ count: Int) -> Bool { kind == nil && count > 0 && count == column.values }
+    if areAll(column.booleans) { return .boolean }
+    if kind == .date || areAll(column.dates - column.months) {
+      guard column.hasTime else { return StoredType(kind: .date) }
+      return StoredType(
+        kind: .timestamp, scale: column.hasNanoseconds ? 9 : 6, isUTC: column.hasZone)
+    }
+    let areCodes = column.hasPadded || column.hasBareExponent && column.scale == 0
+    guard kind == .number || areAll(column.numbers) && !areCodes && !column.hasStrings else {
+      return .text
+    }
+    let marks: Evidence =
+      (options.decimalMark ?? column.evidence.mark).map { $0 == .point ? .point : .comma } ?? .marks
+    let scale = max(column.scale, column.ambiguous.isDisjoint(with: marks) ? 0 : 3)
+    let digits = column.wholeDigits + scale
+    guard digits <= 38, !column.hasFloats else { return column.hasLong ? .text : .double }
+    return scale == 0 && digits <= 18
+      ? .integer : StoredType(kind: .decimal, width: digits <= 18 ? 18 : 38, scale: scale)
+  }
+}
