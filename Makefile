@@ -401,7 +401,8 @@ jobs: tools build ## Test `cyclades mapreduce` on archives, tables and streaming
 tables: build parquet ## Test SEEDS random tables in all formats, and Parquet against pyarrow, DuckDB and Spark.
 	@.ci/setup engines "$(TOOLS)/engines"
 	CYCLADES=.build/release/cyclades TABLE_SEEDS=$(SEEDS) TABLE_FORMATS="csv tsv jsonl parquet" PYTHONPATH=Tests/Jobs \
-	  "$(TOOLS)/engines/python/bin/python3" -m unittest parquet_files test_random_tables typed_tables
+	  "$(TOOLS)/engines/python/bin/python3" -m unittest parquet_files stored_types test_random_tables typed_tables \
+	  $(if $(PARQUET_TESTING),parquet_testing)
 
 .PHONY: engines
 engines: build parquet ## Run jobs on real Slurm, Spark, Kubernetes and S3 servers, in namespaces; needs root.

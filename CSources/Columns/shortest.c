@@ -7,19 +7,32 @@
 
 #include "internal.h"
 
-static cyc_decimal by_trial(double value, bool is_single) {
+static cyc_decimal rounded(double value, int places) {
+  char text[40], *at = text;
+  snprintf(text, sizeof text, "%.*e", places, value);
+  int64_t mantissa = 0;
+  for (; *at != 'e'; at++) {
+    if (is_digit((uint8_t)*at)) mantissa = mantissa * 10 + (*at - '0');
+  }
+  return (cyc_decimal){mantissa, places - atoi(at + 1)};
+}
+
+static bool reads_back(cyc_decimal digits, double value, bool is_single) {
+  char text[40];
+  snprintf(text, sizeof text, "%llde%d", (long long)digits.mantissa, -digits.scale);
+  return (is_single ? strtof(text, NULL) : strtod(text, NULL)) == value;
+}
+
+static cyc_decimal by_trial(double value, bool is_single, bool is_power_of_two) {
   // A normal number keeps so many digits, and fewer show as trailing zeros.
   int places = is_single ? (isnormal((float)value) ? 5 : 0) : isnormal(value) ? 14 : 0;
-  char text[40], *at = text;
+  cyc_decimal digits;
   for (;; places++) {
-    snprintf(text, sizeof text, "%.*e", places, value);
-    if (places == 16 || (is_single ? strtof(text, NULL) : strtod(text, NULL)) == value) break;
+    digits = rounded(value, places);
+    if (places == 16 || reads_back(digits, value, is_single)) break;
+    digits.mantissa++;
+    if (is_power_of_two && reads_back(digits, value, is_single)) break;
   }
-  cyc_decimal digits = {0, 0};
-  for (; *at != 'e'; at++) {
-    if (is_digit((uint8_t)*at)) digits.mantissa = digits.mantissa * 10 + (*at - '0');
-  }
-  digits.scale = places - atoi(at + 1);
   for (; digits.mantissa % 10 == 0; digits.scale--) digits.mantissa /= 10;
   return digits;
 }
@@ -29,14 +42,16 @@ static cyc_decimal of_positive(double value, bool is_single) {
   const int precision = is_single ? 23 : 52, exponent = (int)(bits >> 52) - 1023;
   const uint64_t significand = ((bits & (one - 1)) | one) >> (52 - precision);
   // 78913 / 2^18 is log10(2). The scaled number has at least 9 or 17 digits.
-  int scale = (is_single ? 8 : 16) - (exponent * 78913 >> 18);
-  const int shift = precision + 2 - exponent - scale;
-  if (scale < 0 || scale > 31 || shift < 1) return by_trial(value, is_single);
+  int scale = (is_single && exponent < 24 ? 8 : 16) - (exponent * 78913 >> 18);
+  // Below a power of two, the next number is half as far as above it.
+  const bool is_power_of_two = (bits & (one - 1)) == 0;
+  if (scale < 0 || scale > 31) return by_trial(value, is_single, is_power_of_two);
 
-  // In quarters of the last place. Below a power of two, the next number is half as far.
-  const unsigned_wide quarter = (unsigned_wide)cyc_powers[scale] >> scale;
+  // In quarters of the last place, with `shift` bits of fraction.
+  const int fraction = precision + 2 - exponent - scale, shift = fraction < 1 ? 1 : fraction;
+  const unsigned_wide quarter = (unsigned_wide)cyc_powers[scale] >> scale << (shift - fraction);
   const unsigned_wide exact = 4 * significand * quarter;
-  const unsigned_wide reach = (bits & (one - 1)) == 0 ? quarter : 2 * quarter;
+  const unsigned_wide reach = is_power_of_two ? quarter : 2 * quarter;
   const uint64_t is_open = significand & 1;
   // The candidates are above `below`, up to `last`.
   uint64_t below = (uint64_t)((exact - reach + is_open - 1) >> shift);

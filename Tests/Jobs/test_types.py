@@ -54,6 +54,21 @@ class TypeTest(JobTest):
             ("id\n" + "420\n" * MANY + "0420\n", "groupby --where id=420", str(MANY)),
         )
 
+    def test_codes_and_text_that_look_like_values(self):
+        parts = "part\n12E3\n12000\n12000\n"
+        self.check(
+            (parts, "groupby --where part=12E3", "1"),
+            ("part\n" + "12000\n" * MANY + "12e3\n", "groupby --where part=12e3", "1"),
+            ("v\n1000\n", "groupby --where v=1e3", "1"),
+            ("code\n003.1\n3.10\n", "groupby --where code=003.1", "1"),
+            ("k\n7.0\n10\n7\n", "groupby --by k --type k=number", "7,2 | 10,1"),
+        )
+        self.refuses(parts, "groupby --where part=12000", "line 2", "--type")
+        self.refuses("ends\n12/2023\n", "groupby --where ends>=01/2024", "--type")
+        self.refuses("opens\n13:00:00\n", "groupby --where opens<=13:00", "--type")
+        self.on("v\n10\n9\n", "sort --by v")
+        self.assertIn('warning: column "v" has numbers', self.errors)
+
     def test_dates(self):
         times = "at\n2024-03-31T23:30:00-02:00\n2024-04-01 01:00:00.50Z\nNA\n"
         self.check(

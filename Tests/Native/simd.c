@@ -58,6 +58,21 @@ static void csv_rows(void) {
   }
 }
 
+static void csv_batches(void) {
+  static const uint64_t no_labels[64];
+  uint32_t length = below(LONGEST), ends[LONGEST + CYC_ROWS_SLACK];
+  const uint8_t *text = random_text(length, CYC_ROWS_SLACK);
+  cyc_csv_dialect dialect = {",;\t"[below(3)], .quotes = true, .trims = true};
+  uint32_t count = cyc_csv_row(text, length, dialect, ends, LONGEST).fields, field = below(count);
+  cyc_csv_table shape = {dialect, count, &field, 1, ends, no_labels, NULL, 0};
+  cyc_row_place next = {0}, places[4];
+  cyc_cell cells[4];
+  for (uint32_t i = cyc_csv_rows(&shape, text, length, &next, 4, cells, places); i-- > 0;) {
+    note((uint64_t)(cells[i].bytes - text) << 32 | cells[i].length << 8 | cells[i].flags);
+  }
+  note(next.start);
+}
+
 static void csv_records(void) {
   uint32_t length = below(LONGEST), spans[2 * LONGEST + CYC_ROWS_SLACK];
   const uint8_t *text = random_text(length, 0);
@@ -119,6 +134,7 @@ int main(void) {
   page = pages + PAGE;
   if (mprotect(page, PAGE, PROT_READ | PROT_WRITE) != 0) return 1;
   run("csv_rows", csv_rows);
+  run("csv_batches", csv_batches);
   run("csv_records", csv_records);
   run("words", words);
   run("lines", lines);

@@ -10,7 +10,7 @@ struct GroupByCommand: AsyncParsableCommand {
     usage: "cyclades mapreduce groupby --by city --count --sum amount --input PATH --output -",
     discussion: """
       A column is its name, in any letter case, or its number from 1. The output has the groups \
-      in byte order, and the aggregates in the order of their flags. Sums are exact. Every \
+      in key order, and the aggregates in the order of their flags. Sums are exact. Every \
       aggregate but --count passes over missing cells. --by also takes year(COLUMN), \
       month(COLUMN), day(COLUMN) and hour(COLUMN). An aggregate also takes a formula with +, - \
       and *, such as 'price*quantity'.
@@ -139,9 +139,9 @@ struct JoinCommand: AsyncParsableCommand {
     commandName: "join", abstract: "Join two tables, or a table and a store.",
     usage: "cyclades mapreduce join --left PATH --right PATH --on customer=id --output -",
     discussion: """
-      The output has the left columns, then the right ones but for the key, in byte order of the \
-      key. Keys compare as text unless --type gives them a type, and a missing one matches \
-      nothing. A store has the columns 'key' and 'value'.
+      The output has the left columns, then the right ones but for the key, in the order of the \
+      key. Keys compare as text unless Parquet or --type gives them a type, and a missing one \
+      matches nothing. A store has the columns 'key' and 'value'.
       """)
 
   @Option(parsing: .upToNextOption, help: ArgumentHelp("The left table.", valueName: "path"))
@@ -200,7 +200,8 @@ struct SortCommand: AsyncParsableCommand {
     commandName: "sort", abstract: "Sort lines, or the rows of a table.",
     usage: "cyclades mapreduce sort [--by amount] [--numeric] --input PATH --output -",
     discussion: """
-      Text sorts by its bytes, and dates by time. Each column may have a type and a direction, as \
+      Text sorts by its bytes, and dates and the types of Parquet by value. \
+      Each column may have a type and a direction, as \
       in --by 'city,amount:number:desc,day:date'. Equal rows keep their order, and missing \
       numbers come last. The parts of the output are in order too.
       """)
