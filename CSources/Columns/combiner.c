@@ -30,6 +30,7 @@ struct cyc_combiner {
   uint64_t longest; // the most values of one group's percentile
   selection chunks;
   cyc_bytes key, value;
+  pair_queue queue;
   size_t emitted; // entries of the groups, and then of the values
 };
 
@@ -53,6 +54,7 @@ void cyc_combiner_destroy(cyc_combiner *c) {
   cyc_selection_free(&c->chunks);
   cyc_bytes_free(&c->key);
   cyc_bytes_free(&c->value);
+  cyc_bytes_free(&c->queue.values);
   free(c);
 }
 
@@ -86,7 +88,7 @@ static void emit_alone(
   emit(pairs, packed_at(cyc_pack(batch, c->plan.key, &row, 1), 0), contents(c->value));
 }
 
-static __attribute__((noinline)) bool fold_any(accumulator *a, cyc_function function, number n) {
+APART bool fold_any(accumulator *a, cyc_function function, number n) {
   if (n.scale == BIG) return false;
   if (a->tally != 0 && function >= CYC_MIN) {
     if (!is_better(function, n, total_of(a))) n = total_of(a);
@@ -127,10 +129,35 @@ INLINE void fold_as(cyc_combiner *c, cyc_batch *batch, uint32_t measure, uint64_
   }
 }
 
+// Sums a column of one scale without nulls, from row `from` up to one that needs `fold_any`.
+APART size_t sum_uniform(const cyc_column *column, const uint32_t *rows, size_t from, size_t count,
+  uint64_t *const *entries, size_t offset) {
+  const wide *values = column->values;
+  const uint16_t scale = (uint16_t)column->scale;
+#pragma clang loop unroll_count(4)
+  for (; from < count; from++) {
+    accumulator *a = (accumulator *)(entries[from] + offset);
+    wide sum;
+    if (!LIKELY((uint16_t)a->tally == scale)) break;
+    if (!LIKELY(!__builtin_add_overflow(a->value, values[rows[from]], &sum))) break;
+    a->value = sum;
+    a->tally += ONE_MORE;
+  }
+  return from;
+}
+
 // Each function gets its own loops.
 INLINE void fold(cyc_combiner *c, cyc_batch *batch, uint32_t measure, uint64_t **entries,
   cyc_pairs *pairs, cyc_function function) {
-  if (c->plan.measures[measure].input.column.scales) {
+  const cyc_column *column = &c->plan.measures[measure].input.column;
+  if (function == CYC_SUM && !column->scales && !column->validity) {
+    const uint32_t *rows = batch->selected, count = batch->selected_count, offset = 1 + 3 * measure;
+    for (size_t i = 0; (i = sum_uniform(column, rows, i, count, entries, offset)) < count; i++) {
+      accumulator *a = accumulator_of(entries[i], measure);
+      if (fold_any(a, CYC_SUM, number_at(column, rows[i]))) continue;
+      emit_alone(c, batch, measure, rows[i], pairs);
+    }
+  } else if (column->scales) {
     fold_as(c, batch, measure, entries, pairs, function, true);
   } else {
     fold_as(c, batch, measure, entries, pairs, function, false);
@@ -222,8 +249,7 @@ static void emit_values(
 
 static void emit_group(cyc_combiner *c, cyc_shuffle_record group, cyc_pairs *pairs) {
   uint64_t *entry = (uint64_t *)group.value;
-  c->value.length = 0;
-  uint8_t *out = put_varint(reserve(&c->value, 32 * c->plan.measure_count), entry[0]);
+  uint8_t *out = put_varint(reserve(&c->queue.values, 32 * c->plan.measure_count), entry[0]);
   for (uint32_t m = 0; m < c->plan.measure_count; m++) {
     accumulator *a = accumulator_of(entry, m);
     out = put_varint(out, a->tally / ONE_MORE);
@@ -231,8 +257,7 @@ static void emit_group(cyc_combiner *c, cyc_shuffle_record group, cyc_pairs *pai
     if (is_folded(c->plan.measures[m].function)) out = put_number(out, total_of(a));
     else emit_values(c, group.key, m, a, pairs);
   }
-  commit(&c->value, out);
-  emit(pairs, (cyc_shuffle_key){group.key, group.key_length}, contents(c->value));
+  enqueue(&c->queue, (cyc_shuffle_key){group.key, group.key_length}, out, pairs);
 }
 
 bool cyc_combiner_emit(cyc_combiner *c, cyc_pairs *pairs) {
@@ -246,8 +271,10 @@ bool cyc_combiner_emit(cyc_combiner *c, cyc_pairs *pairs) {
       continue;
     }
     cyc_shuffle_record one = cyc_shuffle_table_entry(c->values.table, c->emitted - groups);
-    emit(pairs, (cyc_shuffle_key){one.key, one.key_length}, (cyc_shuffle_key){one.key, 0});
+    cyc_shuffle_key key = {one.key, one.key_length};
+    enqueue(&c->queue, key, reserve(&c->queue.values, 0), pairs);
   }
+  flush_queue(&c->queue, pairs);
   cyc_lookup_reset(&c->groups);
   if (c->values.table) cyc_lookup_reset(&c->values);
   cyc_arena_reset(c->segments);

@@ -34,6 +34,37 @@ static cyc_column floats_to_numbers(cyc_batch *batch, const cyc_column floats) {
   return column;
 }
 
+// The same test for a whole column at one scale, in a loop that the compiler vectorises.
+APART bool scale_floats(const double *values, size_t count, double unit, int64_t *restrict digits) {
+  // Adding this rounds to an integer, which is then in the low bits.
+  const double shifter = 0x1.8p52;
+  uint64_t misses = 0;
+  for (size_t row = 0; row < count; row++) {
+    double shifted = values[row] * unit + shifter, rounded = shifted - shifter;
+    misses |= (rounded / unit != values[row]) | (fabs(rounded) >= 1e15) ? ~(uint64_t)0 : 0;
+    digits[row] = (int64_t)(load_word((uint8_t *)&shifted) - load_word((uint8_t *)&shifter));
+  }
+  return misses == 0;
+}
+
+cyc_column cyc_to_padded_numbers(cyc_batch *batch, cyc_column source) {
+  if (source.layout != CYC_FLOAT || source.is_single) return cyc_to_numbers(batch, source);
+  const uint32_t count = batch->count;
+  int scale = 0;
+  for (uint32_t row = 0; row < count; row += count / 8 + 1) {
+    double value = float_at(&source, row);
+    int places = isfinite(value) ? cyc_shortest(value, false).scale : 0;
+    if (places > scale) scale = places;
+  }
+  int64_t *digits = PER_ROW(batch, int64_t);
+  if (scale > 15 || !scale_floats(source.values, count, (double)cyc_powers[scale], digits)) {
+    return floats_to_numbers(batch, source);
+  }
+  cyc_column column = new_exact(batch, source.validity, scale);
+  for (uint32_t row = 0; row < count; row++) set_exact(&column, row, digits[row]);
+  return column;
+}
+
 cyc_column cyc_to_numbers(cyc_batch *batch, cyc_column source) {
   if (source.layout == CYC_EXACT) return source;
   if (source.layout == CYC_FLOAT) return floats_to_numbers(batch, source);

@@ -75,26 +75,39 @@ void cyc_find_misordered(cyc_batch *batch, cyc_column a, cyc_column b) {
   }
 }
 
+typedef int64_t __attribute__((may_alias)) half;
+
+INLINE int64_t excess(const half *value) { return value[1] ^ value[0] >> 63; }
+
 // For uniform columns of 64-bit values, which cannot overflow. Returns false for others.
-static bool calculate_narrow(
+APART bool calculate_narrow(
   uint32_t count, uint8_t operation, const cyc_column *a, const cyc_column *b, cyc_column *result) {
   if (!are_uniform(a, b) || a->scale > 18 || b->scale > 18) return false;
-  const wide *x = a->values, *y = b->values;
+  // As pairs of words, or the compiler multiplies all 128 bits.
+  const half *x = a->values, *y = b->values;
   wide *out = result->values;
   const int scale = a->scale > b->scale ? a->scale : b->scale;
   const int64_t x_unit = (int64_t)cyc_powers[scale - a->scale];
   const int64_t y_unit = (int64_t)cyc_powers[scale - b->scale] * (operation == '-' ? -1 : 1);
-  for (uint32_t row = 0; row < count; row++) {
-    if (!LIKELY(is_narrow(x[row]) && is_narrow(y[row]))) return false;
-    wide left = (int64_t)x[row], right = (int64_t)y[row];
-    out[row] = operation == '*' ? left * right : left * x_unit + right * y_unit;
+  int64_t lost = 0;
+  if (operation == '*') {
+    for (const wide *end = out + count; out < end; x += 2, y += 2) {
+      lost |= excess(x) | excess(y);
+      *out++ = (wide)*x * *y;
+    }
+  } else {
+    for (const wide *end = out + count; out < end; x += 2, y += 2) {
+      lost |= excess(x) | excess(y);
+      *out++ = (wide)*x * x_unit + (wide)*y * y_unit;
+    }
   }
+  if (lost != 0) return false;
   result->scale = operation == '*' ? a->scale + b->scale : scale;
   result->scales = NULL;
   return true;
 }
 
-static __attribute__((noinline)) void calculate_big(
+APART void calculate_big(
   cyc_batch *batch, uint8_t operation, number a, number b, cyc_column *column, uint32_t row) {
   char room[CYC_NUMBER_BYTES];
   number n = cyc_arithmetic(batch->big, operation, a, b, room);

@@ -8,6 +8,8 @@
 #include "CCycladesColumns.h"
 
 #define INLINE static inline __attribute__((always_inline))
+// For a loop that needs all the registers, or a rare case that should take none.
+#define APART static __attribute__((noinline))
 #define LIKELY(condition) __builtin_expect(!!(condition), 1)
 #define ONES 0x0101010101010101ull // times a byte, that byte in all of a word
 
@@ -52,6 +54,12 @@ INLINE uint64_t load_word(const uint8_t *bytes) {
 }
 
 INLINE bool is_digit(uint8_t byte) { return (uint8_t)(byte - '0') <= 9; }
+
+INLINE uint8_t least_byte(const uint8_t *bytes, size_t length) {
+  uint8_t least = 0xFF;
+  for (size_t at = 0; at < length; at++) least = bytes[at] < least ? bytes[at] : least;
+  return least;
+}
 
 INLINE int compare_bytes(const uint8_t *a, size_t a_length, const uint8_t *b, size_t b_length) {
   int order = memcmp(a, b, a_length < b_length ? a_length : b_length);

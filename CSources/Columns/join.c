@@ -18,14 +18,14 @@ struct cyc_join {
   bool is_left;
   cyc_bytes records;
   cyc_bytes rows; // of cyc_shuffle_key, into `records`
-  cyc_bytes key, value;
+  pair_queue queue;
 };
 
 static bool add_record(cyc_join *join, cyc_shuffle_record record) {
-  const uint32_t ends[] = {0, record.key_length - 1};
-  const uint8_t tag = record.key[ends[1]];
+  const uint32_t length = record.key_length - 1;
+  const uint8_t tag = record.key[length];
   uint64_t *entry;
-  if (!cyc_lookup_packed(&join->keys, (packed){record.key, ends}, 1, &entry)) return false;
+  if (!cyc_lookup_packed(&join->keys, (packed){&record.key, &length}, 1, &entry)) return false;
   // A key that is only the canonical form of another has no rows, and its reducer warns.
   if (tag != CYC_JOIN_LEFT && tag != CYC_JOIN_RIGHT) return true;
   matches *found = (matches *)entry;
@@ -56,31 +56,32 @@ void cyc_join_destroy(cyc_join *join) {
   cyc_lookup_close(&join->keys);
   cyc_bytes_free(&join->records);
   cyc_bytes_free(&join->rows);
-  cyc_bytes_free(&join->key);
-  cyc_bytes_free(&join->value);
+  cyc_bytes_free(&join->queue.values);
   free(join);
 }
 
+// The tags go into the spare bytes after the key.
 static void emit_matches(cyc_join *join, matches *found, cyc_shuffle_key key, cyc_shuffle_key row,
   uint32_t split, cyc_pairs *pairs) {
-  uint8_t *start = reserve(&join->key, key.length), *tag = copy(start, key.bytes, key.length);
+  uint8_t *const tag = (uint8_t *)key.bytes + key.length;
   if (join->is_left && !found->is_announced) {
     *tag = CYC_JOIN_MATCHED;
-    emit(pairs, (cyc_shuffle_key){start, key.length + 1}, (cyc_shuffle_key){start, 0});
+    emit(pairs, (cyc_shuffle_key){key.bytes, key.length + 1}, (cyc_shuffle_key){tag, 0});
     found->is_announced = true;
   }
+  // With the split in the key, the boundary of a part can fall within a hot key.
+  uint8_t *last = put_exact(tag + 1 + join->is_left, split);
+  *tag = *last = CYC_JOIN_DONE;
+  key.length = (uint32_t)(last + 1 - key.bytes);
   for (uint32_t i = 0; i < found->count; i++) {
-    // With the split in the key, the boundary of a part can fall within a hot key.
-    uint8_t *out = tag;
-    *out++ = CYC_JOIN_DONE;
-    if (join->is_left) *out++ = (uint8_t)i;
-    out = put_exact(out, split);
-    *out++ = CYC_JOIN_DONE;
     cyc_shuffle_key other = ((const cyc_shuffle_key *)join->rows.bytes)[found->first + i];
-    join->value.length = 0;
-    append(&join->value, join->is_left ? other : row);
-    append(&join->value, join->is_left ? row : other);
-    emit(pairs, (cyc_shuffle_key){start, (uint32_t)(out - start)}, contents(join->value));
+    cyc_shuffle_key left = join->is_left ? other : row, right = join->is_left ? row : other;
+    // Each left row comes with all its right rows, so its number is in the key too.
+    if (join->is_left && i > 0) flush_queue(&join->queue, pairs);
+    if (join->is_left) tag[1] = (uint8_t)i;
+    uint8_t *out = reserve(&join->queue.values, left.length + right.length);
+    out = copy(copy(out, left.bytes, left.length), right.bytes, right.length);
+    enqueue(&join->queue, key, out, pairs);
   }
 }
 
@@ -105,5 +106,6 @@ uint32_t cyc_join_probe(cyc_join *join, cyc_batch *batch, cyc_fields key, cyc_fi
     emit_matches(
       join, (matches *)entries[i], packed_at(keys, i), packed_at(values, i), split, pairs);
   }
+  flush_queue(&join->queue, pairs);
   return total - count - others;
 }

@@ -19,12 +19,9 @@ void cyc_lookup_reset(lookup *l) {
 
 bool cyc_lookup_packed(lookup *l, packed keys, uint32_t total, uint64_t **entries) {
   for (uint32_t from = 0; from < total; from += CYC_SHUFFLE_BATCH) {
-    const uint8_t *starts[CYC_SHUFFLE_BATCH];
-    uint32_t lengths[CYC_SHUFFLE_BATCH], count = 0;
-    for (; count < CYC_SHUFFLE_BATCH && from + count < total; count++) {
-      starts[count] = packed_at(keys, from + count).bytes;
-      lengths[count] = packed_at(keys, from + count).length;
-    }
+    const uint8_t *const *starts = keys.starts + from;
+    const uint32_t *lengths = keys.lengths + from;
+    const uint32_t count = total - from < CYC_SHUFFLE_BATCH ? total - from : CYC_SHUFFLE_BATCH;
     for (uint32_t i = 0; l->absent && i < count; i++) {
       uint64_t *entry = cyc_shuffle_table_find(l->table, starts[i], lengths[i]);
       entries[from + i] = entry ? entry : l->absent;
@@ -41,15 +38,24 @@ bool cyc_lookup_packed(lookup *l, packed keys, uint32_t total, uint64_t **entrie
 // Appends a column's digit to each row's code. Returns false if a value is outside the range.
 static bool add_codes(const cyc_column column, code_range range, const uint32_t *rows,
   uint32_t count, uint32_t *restrict codes) {
+  const bool is_dense = column.validity == NULL && count > 0 && rows[count - 1] == count - 1;
   if (column.layout == CYC_BYTES) {
     if (column.dictionary != range.dictionary) return false;
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; is_dense && i < count; i++) {
+      codes[i] = codes[i] * range.size + (uint32_t)column.codes[i] + 1;
+    }
+    for (uint32_t i = 0; !is_dense && i < count; i++) {
       uint32_t code = cyc_is_valid(&column, rows[i]) ? (uint32_t)column.codes[rows[i]] + 1 : 0;
       codes[i] = codes[i] * range.size + code;
     }
     return true;
   }
-  for (uint32_t i = 0; i < count; i++) {
+  for (uint32_t i = 0; is_dense && i < count; i++) {
+    unsigned_wide offset = (unsigned_wide)exact_at(&column, i) - (unsigned_wide)range.least;
+    if (offset >= range.size - 1) return false;
+    codes[i] = codes[i] * range.size + (uint32_t)offset + 1;
+  }
+  for (uint32_t i = 0; !is_dense && i < count; i++) {
     unsigned_wide offset = (unsigned_wide)exact_at(&column, rows[i]) - (unsigned_wide)range.least;
     bool is_valid = cyc_is_valid(&column, rows[i]);
     if (is_valid && offset >= range.size - 1) return false;
@@ -121,8 +127,7 @@ uint64_t **cyc_lookup(
   uint32_t *missed = PER_ROW(batch, uint32_t), misses = 0;
   for (uint32_t i = 0; i < count; i++) {
     entries[i] = by_code[codes[i]];
-    missed[misses] = i;
-    misses += entries[i] == NULL;
+    if (!LIKELY(entries[i] != NULL)) missed[misses++] = i;
   }
   if (misses == 0) return entries;
   uint32_t *missed_rows = PER_ROW(batch, uint32_t);

@@ -4,6 +4,9 @@
 #include "CCycladesBuffer.h"
 #include "internal.h"
 
+// A pool touches no page of a block of this size in advance, so a small arena costs little.
+#define BLOCK_BYTES (1 << 20)
+
 struct cyc_arena {
   cyc_pool *pool;
   cyc_bytes blocks; // of cyc_block *
@@ -42,7 +45,7 @@ void *cyc_arena_take(cyc_arena *arena, size_t bytes) {
   bytes = (bytes + 15) & ~(size_t)15;
   if (bytes + CYC_COLUMN_SLACK > arena->left) {
     size_t size = bytes + CYC_COLUMN_SLACK;
-    arena->left = size > CYC_BLOCK_LARGE ? size : CYC_BLOCK_LARGE;
+    arena->left = size > BLOCK_BYTES ? size : BLOCK_BYTES;
     cyc_block *block = cyc_required(cyc_block_take(arena->pool, arena->left));
     cyc_bytes_append(&arena->blocks, &block, sizeof block);
     arena->at = block->bytes;

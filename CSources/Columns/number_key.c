@@ -30,7 +30,7 @@ static uint8_t *put_short(uint8_t *out, uint64_t digits, int scale) {
   return end_digits(end);
 }
 
-static __attribute__((noinline)) uint8_t *put_long(uint8_t *out, number n) {
+APART uint8_t *put_long(uint8_t *out, number n) {
   char text[CYC_NUMBER_BYTES];
   cyc_number_write(n, text);
   int count = 0;

@@ -45,11 +45,14 @@ INLINE uint64_t key_prefix(const uint8_t *key, size_t length) {
 
 INLINE uint8_t *put_exact(uint8_t *out, wide value) {
   uint64_t low = (uint64_t)value, high = (uint64_t)(value >> 64), sign = (uint64_t)(value >> 127);
-  bool is_long = high != sign;
-  int count = 8 - __builtin_clzll(((is_long ? high : low) ^ sign) | 1) / 8;
-  *out++ = (uint8_t)((uint64_t)(0x80 + count + 8 * is_long) ^ sign);
-  if (LIKELY(!is_long)) return put_big_endian(out, low, count);
-  return put_big_endian(put_big_endian(out, high, count), low, 8);
+  if (LIKELY(high == sign)) {
+    int count = (63 - __builtin_clzll((low ^ sign) | 1)) / 8 + 1;
+    *out = (uint8_t)((uint64_t)(0x80 + count) ^ sign);
+    return put_big_endian(out + 1, low, count);
+  }
+  int count = 8 - __builtin_clzll(high ^ sign) / 8;
+  *out = (uint8_t)((uint64_t)(0x88 + count) ^ sign);
+  return put_big_endian(put_big_endian(out + 1, high, count), low, 8);
 }
 
 INLINE wide get_exact(const uint8_t **at) {
@@ -68,10 +71,10 @@ INLINE uint8_t *put_float(uint8_t *out, double value) {
   return out + 9;
 }
 
-INLINE uint8_t *put_float_key(uint8_t *out, double value) {
+INLINE uint64_t float_key(double value) {
   value = isnan(value) ? NAN : value + 0.0;
   uint64_t bits = load_word((const uint8_t *)&value);
-  return put_big_endian(out, bits ^ ((uint64_t)((int64_t)bits >> 63) | (uint64_t)1 << 63), 8);
+  return bits ^ ((uint64_t)((int64_t)bits >> 63) | (uint64_t)1 << 63);
 }
 
 INLINE double get_float_key(const uint8_t *at) {
@@ -98,16 +101,16 @@ INLINE number get_number(const uint8_t **at) {
 uint8_t *cyc_put_number_key(uint8_t *out, number n);
 number cyc_get_number_key(const uint8_t **at, char *room);
 
-// Packed row i is from offsets[i] to offsets[i + 1].
+// Packed rows, each with 16 spare bytes before the next.
 typedef struct {
-  const uint8_t *bytes;
-  const uint32_t *offsets;
+  const uint8_t *const *starts;
+  const uint32_t *lengths;
 } packed;
 
 packed cyc_pack(cyc_batch *batch, cyc_fields fields, const uint32_t *rows, uint32_t count);
 
 INLINE cyc_shuffle_key packed_at(packed all, uint32_t i) {
-  return (cyc_shuffle_key){all.bytes + all.offsets[i], all.offsets[i + 1] - all.offsets[i]};
+  return (cyc_shuffle_key){all.starts[i], all.lengths[i]};
 }
 
 INLINE cyc_shuffle_key contents(cyc_bytes buffer) {
@@ -126,6 +129,29 @@ INLINE void append_byte(cyc_bytes *buffer, uint8_t byte) {
 INLINE void emit(cyc_pairs *pairs, cyc_shuffle_key key, cyc_shuffle_key value) {
   pairs->is_full |= 0 != cyc_shuffle_log_append(
     pairs->log, pairs->partitioner, &key.bytes, &key.length, 1, value.bytes, &value.length);
+}
+
+// Pairs that enter the log together, which is faster. A key must stay in place until then.
+typedef struct {
+  const uint8_t *keys[CYC_SHUFFLE_BATCH];
+  uint32_t key_lengths[CYC_SHUFFLE_BATCH], value_lengths[CYC_SHUFFLE_BATCH], count;
+  cyc_bytes values;
+} pair_queue;
+
+INLINE void flush_queue(pair_queue *q, cyc_pairs *pairs) {
+  pairs->is_full |= 0 != cyc_shuffle_log_append(pairs->log, pairs->partitioner, q->keys,
+    q->key_lengths, q->count, q->values.bytes, q->value_lengths);
+  q->values.length = q->count = 0;
+}
+
+// The value was written from the end of `values` up to `value_end`.
+INLINE void enqueue(pair_queue *q, cyc_shuffle_key key, uint8_t *value_end, cyc_pairs *pairs) {
+  const size_t before = q->values.length;
+  commit(&q->values, value_end);
+  q->keys[q->count] = key.bytes;
+  q->key_lengths[q->count] = key.length;
+  q->value_lengths[q->count] = (uint32_t)(q->values.length - before);
+  if (++q->count == CYC_SHUFFLE_BATCH) flush_queue(q, pairs);
 }
 
 // How much an operator emits before the log may be flushed.

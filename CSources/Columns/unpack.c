@@ -9,7 +9,7 @@ INLINE size_t span_from(const uint8_t *at, uint64_t limit) {
   }
 }
 
-static __attribute__((noinline)) const uint8_t *skip_number_key(const uint8_t *at) {
+APART const uint8_t *skip_number_key(const uint8_t *at) {
   char room[CYC_NUMBER_BYTES];
   cyc_get_number_key(&at, room);
   return at;

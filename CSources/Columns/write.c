@@ -70,12 +70,8 @@ void cyc_write_cell(const cyc_cell_format *format, cyc_cell cell, cyc_bytes *tex
 
 // Whether no cell needs a look. Every byte that calls for quotes is at most a comma.
 static bool is_plain(const cyc_cell_format *format, const uint8_t *bytes, size_t length) {
-  if (!format->separator || format->is_alone || format->is_doubtful || format->is_number) {
-    return false;
-  }
-  uint8_t least = 0xFF;
-  for (size_t at = 0; at < length; at++) least = bytes[at] < least ? bytes[at] : least;
-  return least > ',';
+  return format->separator && !format->is_alone && !format->is_doubtful && !format->is_number
+    && least_byte(bytes, length) > ',';
 }
 
 void cyc_write_rows(cyc_batch *batch, const cyc_column *columns, const cyc_cell_format *formats,

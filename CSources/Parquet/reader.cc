@@ -67,7 +67,8 @@ public:
     source->size = size;
     parquet::ReaderProperties properties(&pool);
     properties.enable_buffered_stream();
-    properties.set_buffer_size(256 << 10);
+    // Larger pages are read past the buffer, which saves a copy.
+    properties.set_buffer_size(32 << 10);
     properties.set_page_checksum_verification(true);
     file = parquet::ParquetFileReader::Open(source, properties);
     fields = fields_of(*file->metadata());

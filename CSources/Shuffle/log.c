@@ -70,9 +70,11 @@ static inline void copy(uint8_t *to, const uint8_t *from, size_t length) {
   memcpy(to + length - 32, from + length - 32, 32);
 }
 
-int cyc_shuffle_log_append(
+// The values are at `scattered`, or if that is NULL, back to back from `values` on.
+static inline __attribute__((always_inline)) int append(
   cyc_shuffle_log *log, const cyc_shuffle_partitioner *how, const uint8_t *const *keys,
-  const uint32_t *lengths, uint32_t count, const uint8_t *values, const uint32_t *value_lengths) {
+  const uint32_t *lengths, uint32_t count, const uint8_t *values,
+  const uint8_t *const *scattered, const uint32_t *value_lengths) {
   assert(count <= CYC_SHUFFLE_BATCH);
   size_t need = log->used + CYC_SHUFFLE_SLACK;
   for (uint32_t i = 0; i < count; i++) {
@@ -96,6 +98,7 @@ int cyc_shuffle_log_append(
     __builtin_prefetch(at + 64 * AHEAD, 1);
     if (lengths[i] <= CYC_SHUFFLE_SLACK) memcpy(at, keys[i], CYC_SHUFFLE_SLACK);
     else copy(at, keys[i], lengths[i]);
+    if (scattered != NULL) values = scattered[i];
     copy(at + lengths[i], values, value_length);
     at += lengths[i] + value_length;
     values += value_length;
@@ -103,6 +106,19 @@ int cyc_shuffle_log_append(
   log->used = (size_t)(at - log->records.bytes);
   log->count += count;
   return 0;
+}
+
+int cyc_shuffle_log_append(
+  cyc_shuffle_log *log, const cyc_shuffle_partitioner *how, const uint8_t *const *keys,
+  const uint32_t *lengths, uint32_t count, const uint8_t *values, const uint32_t *value_lengths) {
+  return append(log, how, keys, lengths, count, values, NULL, value_lengths);
+}
+
+int cyc_shuffle_log_gather(
+  cyc_shuffle_log *log, const cyc_shuffle_partitioner *how, const uint8_t *const *keys,
+  const uint32_t *lengths, uint32_t count, const uint8_t *const *values,
+  const uint32_t *value_lengths) {
+  return append(log, how, keys, lengths, count, NULL, values, value_lengths);
 }
 
 static inline size_t record_at(

@@ -107,6 +107,8 @@ void cyc_column_cells(cyc_batch *batch, cyc_column column, cyc_cells cells);
 
 // A float is its shortest decimal, and NaN is null.
 cyc_column cyc_to_numbers(cyc_batch *batch, cyc_column column);
+// The same values, faster, but perhaps with other trailing zeros.
+cyc_column cyc_to_padded_numbers(cyc_batch *batch, cyc_column column);
 cyc_column cyc_to_scale(cyc_batch *batch, cyc_column numbers, int32_t scale, bool rounds);
 cyc_column cyc_to_floats(cyc_batch *batch, cyc_column numbers, bool is_single, bool rounds);
 cyc_column cyc_without_nan(cyc_batch *batch, cyc_column column);

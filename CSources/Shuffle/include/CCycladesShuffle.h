@@ -154,6 +154,11 @@ size_t cyc_shuffle_log_bytes(const cyc_shuffle_log *log);
 int cyc_shuffle_log_append(
   cyc_shuffle_log *log, const cyc_shuffle_partitioner *how, const uint8_t *const *keys,
   const uint32_t *lengths, uint32_t count, const uint8_t *values, const uint32_t *value_lengths);
+// The same with values that lie anywhere.
+int cyc_shuffle_log_gather(
+  cyc_shuffle_log *log, const cyc_shuffle_partitioner *how, const uint8_t *const *keys,
+  const uint32_t *lengths, uint32_t count, const uint8_t *const *values,
+  const uint32_t *value_lengths);
 
 // ---------------------------------------------------------------------------------------------
 // Arranging and writing: both owners order their refs by partition (and key) and write records.

@@ -2,6 +2,9 @@ internal import CCycladesColumns
 internal import CCycladesShuffle
 
 extension MapWork {
+  /// A longer sorted run costs more in fresh pages and cache misses than it saves the merge.
+  private static let runBytes = 32 << 20
+
   /// Lets a loop append pairs to the task's output.
   func withPairs<Result>(_ body: (inout cyc_pairs) -> Result) throws -> Result {
     var pairs = unsafe cyc_pairs(log: log?.raw, partitioner: log?.partitioner.raw, is_full: false)
@@ -13,6 +16,7 @@ extension MapWork {
   /// Emits a pair for each selected row.
   func emit(_ batch: Batch, key: PackedFields, value: PackedFields) throws {
     try unsafe withPairs { unsafe cyc_emit_rows(batch.raw, key.raw, value.raw, &$0) }
+    if log?.byteCount ?? 0 > Self.runBytes, !isSample { try flush() }
   }
 
   /// Empties an operator, whose `emit` returns true while it has more.

@@ -23,6 +23,8 @@ internal import CCycladesRows
   private let indexes: [String: Int]
   private var printed: Set<Int> = []
   private var knownNumbers: [Int: Column] = [:]
+  /// The results of formulas and their parts, which other formulas may share.
+  var knownFormulas: [String: Column] = [:]
   private var failures: [(row: Int, error: any Error)] = []
 
   init(_ row: TableRow, _ rows: Batch, zone: Zone?, for mapper: any BatchMapper) {
@@ -55,6 +57,7 @@ internal import CCycladesRows
     row.releaseScratch()
     printed.removeAll(keepingCapacity: true)
     knownNumbers.removeAll(keepingCapacity: true)
+    knownFormulas.removeAll(keepingCapacity: true)
   }
 
   func index(_ name: String) -> Int {
@@ -229,7 +232,12 @@ internal import CCycladesRows
   func numbers(_ index: Int, advice: String = "") -> Column {
     if let known = knownNumbers[index] { return known }
     let column =
-      storedColumn(index, for: .number).map { rows.convert($0, to: .number) }
+      storedColumn(index, for: .number).map {
+        // Only text shows how many decimals a result has.
+        row.request.output.isParquet
+          ? unsafe Column(cyc_to_padded_numbers(rows.raw, $0.raw), .number)
+          : rows.convert($0, to: .number)
+      }
       ?? parsedNumbers(index, advice: advice)
     knownNumbers[index] = column
     return column

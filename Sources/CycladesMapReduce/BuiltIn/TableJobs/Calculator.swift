@@ -3,21 +3,32 @@ struct Calculator {
   private enum Step {
     case column(String)
     case constant(Constant, scale: Int)
-    case operation(Unicode.Scalar)
+    /// With the text of the part that it completes.
+    case operation(Unicode.Scalar, part: String)
   }
 
   private let steps: [Step]
 
   init(_ formula: [Formula.Step], names: [String]) {
+    var parts: [String] = []
+    func operation(_ symbol: Unicode.Scalar) -> Step {
+      let right = parts.removeLast()
+      let part = "(\(parts.removeLast())\(symbol)\(right))"
+      parts.append(part)
+      return .operation(symbol, part: part)
+    }
     steps = formula.map {
       switch $0 {
-      case .column(let index): return .column(names[index])
+      case .column(let index):
+        parts.append(names[index].debugDescription)
+        return .column(names[index])
       case .constant(let text):
+        parts.append(text)
         let number = BigDecimal(Array(text.utf8)) ?? BigDecimal(special: .nan)
         return .constant(Constant(number), scale: number.scale)
-      case .add: return .operation("+")
-      case .subtract: return .operation("-")
-      case .multiply: return .operation("*")
+      case .add: return operation("+")
+      case .subtract: return operation("-")
+      case .multiply: return operation("*")
       }
     }
   }
@@ -29,9 +40,11 @@ struct Calculator {
       switch step {
       case .column(let name): stack.append(batch.values(name, as: .number))
       case .constant(let constant, _): stack.append(constant.column)
-      case .operation(let operation):
+      case .operation(let operation, let part):
         let right = stack.removeLast()
-        stack.append(batch.rows.calculate(operation, stack.removeLast(), right))
+        let left = stack.removeLast()
+        stack.append(batch.knownFormulas[part] ?? batch.rows.calculate(operation, left, right))
+        batch.knownFormulas[part] = stack.last
         batch.visit(batch.rows.takeIrregular()) { _ in
           throw MapReduceError(.job, "a formula's result has more than \(TableLimit.digits) digits")
         }
@@ -47,7 +60,7 @@ struct Calculator {
       switch step {
       case .column(let name): stack.append(try scaleOf(name))
       case .constant(_, let scale): stack.append(scale)
-      case .operation("*"): stack.append(stack.removeLast() + stack.removeLast())
+      case .operation("*", _): stack.append(stack.removeLast() + stack.removeLast())
       case .operation: stack.append(max(stack.removeLast(), stack.removeLast()))
       }
     }
