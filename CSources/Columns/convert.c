@@ -40,9 +40,11 @@ APART bool scale_floats(const double *values, size_t count, double unit, int64_t
   const double shifter = 0x1.8p52;
   uint64_t misses = 0;
   for (size_t row = 0; row < count; row++) {
-    double shifted = values[row] * unit + shifter, rounded = shifted - shifter;
-    misses |= (rounded / unit != values[row]) | (fabs(rounded) >= 1e15) ? ~(uint64_t)0 : 0;
-    digits[row] = (int64_t)(load_word((uint8_t *)&shifted) - load_word((uint8_t *)&shifter));
+    double shifted = values[row] * unit + shifter, error = (shifted - shifter) / unit - values[row];
+    uint64_t found = load_word((uint8_t *)&shifted) - load_word((uint8_t *)&shifter);
+    // 2^49 has 15 digits.
+    misses |= load_word((uint8_t *)&error) | (found + ((uint64_t)1 << 49)) >> 50;
+    digits[row] = (int64_t)found;
   }
   return misses == 0;
 }
