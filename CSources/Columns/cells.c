@@ -93,11 +93,35 @@ INLINE cyc_decimal read_decimal(cyc_cell cell, uint8_t mark) {
   return (cyc_decimal){sign ? -value : value, (int32_t)scale};
 }
 
+// The commonest amounts, such as -$1,250.50 and (45.00). They have a point and two decimals.
+APART cyc_decimal read_amount(cyc_cell cell, uint32_t currency) {
+  const cyc_decimal other = {0, -1};
+  if (cell.length < 4 || cell.length > 19) return other;
+  const bool is_enclosed = cell.bytes[0] == '(' && cell.bytes[cell.length - 1] == ')';
+  const bool is_negative = is_enclosed || cell.bytes[0] == '-';
+  const uint8_t *at = cell.bytes + is_negative, *point = cell.bytes + cell.length - is_enclosed - 3;
+  for (bool has_sign = !is_digit(*at); has_sign && currency != 0; currency >>= 8) {
+    if (*at++ != (uint8_t)currency) return other;
+  }
+  if (at >= point || *point != '.' || !is_digit(*at)) return other;
+  if (*at == '0' && at + 1 < point) return other;
+  const bool is_grouped = point - at > 4 && point[-4] == ',';
+  int64_t value = 0;
+  for (; at < point + 3; at++) {
+    if (at == point) continue;
+    const bool is_mark = is_grouped && (point - at) % 4 == 0;
+    if (is_mark ? *at != ',' : !is_digit(*at)) return other;
+    if (!is_mark) value = value * 10 + (*at - '0');
+  }
+  return (cyc_decimal){is_negative ? -value : value, 2};
+}
+
 cyc_column cyc_parse_numbers(cyc_batch *batch, cyc_cells cells, cyc_number_format format) {
   cyc_column column = new_numbers(batch);
   for (uint32_t row = 0, count = batch->count; row < count; row++) {
     cyc_cell cell = cell_at(cells, row);
     cyc_decimal found = read_decimal(cell, format.mark);
+    if (found.scale < 0 && format.mark == '.') found = read_amount(cell, format.currency);
     bool is_doubtful = format.is_doubtful && found.scale == 3 && !(cell.flags & CYC_CELL_JSON)
       && (!format.assumes_point || cell.flags & CYC_CELL_QUOTED);
     if (LIKELY(found.scale >= 0 && format.mark != 0 && !is_doubtful)) {

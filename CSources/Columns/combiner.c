@@ -16,6 +16,10 @@ typedef struct __attribute__((packed, aligned(8), may_alias)) {
       uint8_t *at;
       segment *last;
     };
+    struct {
+      uint8_t *best; // the first or last key so far
+      uint32_t length, capacity;
+    };
   };
   uint64_t tally; // the count, above the scale
 } accumulator;
@@ -40,7 +44,7 @@ cyc_combiner *cyc_combiner_create(cyc_aggregation plan) {
   c->segments = cyc_arena_create();
   bool is_open = cyc_lookup_open(&c->groups, 1 + 3 * plan.measure_count);
   for (uint32_t m = 0; m < plan.measure_count && is_open && !c->values.table; m++) {
-    if (plan.measures[m].function >= CYC_DISTINCT) is_open = cyc_lookup_open(&c->values, 1);
+    if (plan.measures[m].function == CYC_DISTINCT) is_open = cyc_lookup_open(&c->values, 1);
   }
   if (is_open) return c;
   cyc_combiner_destroy(c);
@@ -195,6 +199,27 @@ static void keep_values(cyc_combiner *c, cyc_batch *batch, uint32_t measure, uin
   }
 }
 
+static void keep_best(cyc_combiner *c, cyc_batch *batch, uint32_t measure, uint64_t **entries) {
+  cyc_field *input = &c->plan.measures[measure].input;
+  const bool wants_first = c->plan.measures[measure].function == CYC_FIRST_KEY;
+  const uint32_t count = batch->selected_count;
+  const packed keys = cyc_pack(batch, (cyc_fields){input, 1}, batch->selected, count);
+  for (uint32_t i = 0; i < count; i++) {
+    if (!cyc_is_valid(&input->column, batch->selected[i])) continue;
+    accumulator *a = accumulator_of(entries[i], measure);
+    cyc_shuffle_key key = packed_at(keys, i);
+    if (a->best && (compare_bytes(key.bytes, key.length, a->best, a->length) < 0) != wants_first) {
+      continue;
+    }
+    if (key.length > a->capacity) {
+      a->capacity = (key.length + 15) & ~15u;
+      a->best = cyc_arena_take(c->segments, a->capacity);
+    }
+    a->length = key.length;
+    memcpy(a->best, key.bytes, key.length);
+  }
+}
+
 static bool keep_distinct(cyc_combiner *c, cyc_batch *batch, uint32_t measure) {
   const uint32_t width = c->plan.group_fields;
   cyc_field *fields = cyc_batch_allocate(batch, (width + 3) * sizeof *fields);
@@ -228,22 +253,28 @@ void cyc_combiner_add(cyc_combiner *c, cyc_batch *batch, cyc_pairs *pairs) {
     case CYC_MIN: fold(c, batch, m, entries, pairs, CYC_MIN); break;
     case CYC_MAX: fold(c, batch, m, entries, pairs, CYC_MAX); break;
     case CYC_PERCENTILE: keep_values(c, batch, m, entries); break;
-    default: pairs->is_full |= !keep_distinct(c, batch, m);
+    case CYC_DISTINCT: pairs->is_full |= !keep_distinct(c, batch, m); break;
+    default: keep_best(c, batch, m, entries);
     }
   }
 }
 
 static void emit_values(
   cyc_combiner *c, const uint8_t *key, uint32_t measure, accumulator *a, cyc_pairs *pairs) {
+  c->key.length = 0;
+  append(&c->key, (cyc_shuffle_key){key, cyc_packed_length(group_of(&c->plan), key)});
+  append_byte(&c->key, LIST_TAG);
+  append_byte(&c->key, (uint8_t)measure);
+  if (c->plan.measures[measure].function != CYC_PERCENTILE) {
+    append(&c->key, (cyc_shuffle_key){a->best, a->length});
+    emit(pairs, contents(c->key), (cyc_shuffle_key){key, 0});
+    return;
+  }
   end_segment(a);
   for (segment *s = a->last; s != NULL; s = s->previous) {
     __builtin_prefetch(s->previous);
     append(&c->chunks.keys, (cyc_shuffle_key){(uint8_t *)s - s->size, s->used});
   }
-  c->key.length = 0;
-  append(&c->key, (cyc_shuffle_key){key, cyc_packed_length(group_of(&c->plan), key)});
-  append_byte(&c->key, LIST_TAG);
-  append_byte(&c->key, (uint8_t)measure);
   cyc_selection_emit(&c->chunks, &c->key, pairs);
 }
 
@@ -253,7 +284,7 @@ static void emit_group(cyc_combiner *c, cyc_shuffle_record group, cyc_pairs *pai
   for (uint32_t m = 0; m < c->plan.measure_count; m++) {
     accumulator *a = accumulator_of(entry, m);
     out = put_varint(out, a->tally / ONE_MORE);
-    if (a->tally == 0) continue;
+    if (a->tally == 0 && a->best == NULL) continue;
     if (is_folded(c->plan.measures[m].function)) out = put_number(out, total_of(a));
     else emit_values(c, group.key, m, a, pairs);
   }

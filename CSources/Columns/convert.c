@@ -100,13 +100,31 @@ cyc_column cyc_to_scale(cyc_batch *batch, cyc_column numbers, int32_t scale, boo
   return column;
 }
 
+static bool is_kept(number n, double value) {
+  char room[CYC_NUMBER_BYTES];
+  if (n.scale != BIG && magnitude(n.value) < (unsigned_wide)cyc_powers[15]) return true;
+  if (n.scale == 0 && is_narrow(n.value)) return (wide)value == n.value;
+  return compare_numbers(n, cyc_float_number(value, false, room)) == 0;
+}
+
+cyc_column cyc_to_doubles(cyc_batch *batch, cyc_column floats) {
+  double *values = PER_ROW(batch, double);
+  char room[CYC_NUMBER_BYTES];
+  for (uint32_t row = 0; row < batch->count; row++) {
+    values[row] = float_at(&floats, row);
+    if (!floats.is_single || !isnormal(values[row])) continue;
+    values[row] = cyc_number_float(cyc_float_number(values[row], true, room), false);
+  }
+  return (cyc_column){CYC_FLOAT, floats.validity, .values = values};
+}
+
 cyc_column cyc_to_floats(cyc_batch *batch, cyc_column numbers, bool is_single, bool rounds) {
   double *values = PER_ROW(batch, double);
   for (uint32_t row = 0; row < batch->count; row++) {
     number n = number_at(&numbers, row);
     values[row] = cyc_number_float(n, is_single);
     bool overflows = isinf(values[row]) && (n.scale != BIG || !strchr(big_text(n), 'i'));
-    if (overflows || (!rounds && n.scale == 0 && (wide)values[row] != n.value)) report(batch, row);
+    if (overflows || (!rounds && !is_kept(n, values[row]))) report(batch, row);
   }
   return (cyc_column){CYC_FLOAT, numbers.validity, values, .is_single = is_single};
 }

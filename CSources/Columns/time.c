@@ -113,10 +113,16 @@ cyc_column cyc_to_periods(
     int64_t period = 0;
     if (cyc_is_valid(&source, row) && is_finite(exact_at(&source, row))) {
       cyc_date date = date_of(exact_at(&source, row), from);
+      const int64_t instant = date.seconds;
       if (date.zone == 0) date.seconds += 60 * date.offset;
       else if (zone) date.seconds += cyc_zone_offset(zone, date.seconds);
       period = floor_div(date.seconds, 3600);
-      if (precision <= CYC_DATE_DAY) period = floor_div(period, 24);
+      if (precision <= CYC_DATE_DAY) {
+        period = floor_div(period, 24);
+      } else {
+        bool is_repeated = zone && date.zone && cyc_zone_instant(zone, date.seconds) != instant;
+        period = 2 * period + is_repeated;
+      }
       if (precision <= CYC_DATE_MONTH) period = month_of(period);
       if (precision == CYC_DATE_YEAR) period = floor_div(period, 12);
     } else {
@@ -127,14 +133,21 @@ cyc_column cyc_to_periods(
   return column;
 }
 
-cyc_column cyc_period_dates(cyc_batch *batch, cyc_column periods, uint8_t precision) {
+cyc_column cyc_period_dates(
+  cyc_batch *batch, cyc_column periods, uint8_t precision, cyc_zone *zone) {
   cyc_column column = new_exact(batch, periods.validity, 0);
   for (uint32_t row = 0; row < batch->count; row++) {
     int64_t period = (int64_t)exact_at(&periods, row);
     if (precision == CYC_DATE_YEAR) period *= 12;
     if (precision <= CYC_DATE_MONTH) period = first_day(period);
-    if (precision <= CYC_DATE_DAY) period *= 24;
-    cyc_date start = {.seconds = period * 3600, .precision = precision, .has_t = true};
+    if (precision <= CYC_DATE_DAY) period *= 2 * 24;
+    cyc_date start = {.seconds = (period >> 1) * 3600, .precision = precision, .has_t = true};
+    if (period & 1) {
+      int64_t later = cyc_zone_instant(zone, start.seconds) + 3 * 3600;
+      start.offset = (int16_t)(cyc_zone_offset(zone, later) / 60);
+      start.seconds -= 60 * start.offset;
+      start.zone = CYC_ZONE_COLON;
+    }
     set_exact(&column, row, cyc_is_valid(&periods, row) ? written(start) : 0);
   }
   return column;

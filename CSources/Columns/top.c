@@ -3,9 +3,9 @@
 #include "lookup.h"
 
 typedef struct {
-  uint64_t arrival; // of equal rows, the first wins
-  uint32_t order_length, value_length, capacity;
-  uint8_t bytes[];
+  uint32_t split, arrival; // of equal rows, the first wins
+  uint32_t order_length, value_length;
+  uint8_t bytes[]; // the order after its prefix, and the value
 } kept_row;
 
 typedef struct {
@@ -14,15 +14,22 @@ typedef struct {
 } item;
 
 typedef struct __attribute__((may_alias)) {
-  item *items;
   uint64_t count;
-  uint64_t worst; // the prefix of items[0], where it costs no further cache miss
+  // Both begin with the prefix of the worst row, which then costs no further cache miss.
+  union {
+    item few[2];
+    struct {
+      uint64_t worst;
+      item *many;
+    };
+  };
 } heap;
 
 struct cyc_top {
   lookup groups;
   cyc_arena *arena;
-  uint64_t limit, arrivals;
+  uint64_t limit;
+  uint32_t split, arrivals;
   cyc_bytes key;
   size_t emitted_groups, emitted_rows;
 };
@@ -44,21 +51,35 @@ void cyc_top_destroy(cyc_top *top) {
 }
 
 size_t cyc_top_bytes(const cyc_top *top) {
+  // It must be emptied before the count of arrivals wraps.
+  if (top->arrivals > INT32_MAX) return SIZE_MAX / 2;
   return cyc_shuffle_table_bytes(top->groups.table) + cyc_arena_bytes(top->arena);
+}
+
+INLINE item *items_of(heap *h) { return h->count <= 2 ? h->few : h->many; }
+INLINE uint32_t tail(uint32_t order_length) { return order_length > 8 ? order_length - 8 : 0; }
+
+INLINE uint32_t row_size(uint32_t order_length, uint32_t value_length) {
+  return ((uint32_t)sizeof(kept_row) + tail(order_length) + value_length + 15) & ~15u;
+}
+
+INLINE int compare_tail(const uint8_t *bytes, uint32_t order_length, const kept_row *row) {
+  return compare_bytes(bytes, tail(order_length), row->bytes, tail(row->order_length));
 }
 
 INLINE bool is_worse(item a, item b) {
   if (a.prefix != b.prefix) return a.prefix > b.prefix;
-  int order = compare_bytes(a.row->bytes, a.row->order_length, b.row->bytes, b.row->order_length);
-  return order != 0 ? order > 0 : a.row->arrival > b.row->arrival;
+  int order = compare_tail(a.row->bytes, a.row->order_length, b.row);
+  if (order != 0) return order > 0;
+  if (a.row->split != b.row->split) return a.row->split > b.row->split;
+  return a.row->arrival > b.row->arrival;
 }
 
-INLINE bool admits(const cyc_top *top, const heap *h, cyc_shuffle_key order) {
+INLINE bool admits(const cyc_top *top, heap *h, cyc_shuffle_key order) {
   if (h->count < top->limit) return true;
   uint64_t prefix = key_prefix(order.bytes, order.length);
   if (prefix != h->worst || order.length <= 8) return prefix < h->worst;
-  const kept_row *worst = h->items[0].row;
-  return compare_bytes(order.bytes, order.length, worst->bytes, worst->order_length) < 0;
+  return compare_tail(order.bytes + 8, order.length, items_of(h)[0].row) < 0;
 }
 
 static void replace_top(item *items, size_t count, item next) {
@@ -72,39 +93,37 @@ static void replace_top(item *items, size_t count, item next) {
 }
 
 static void push(cyc_top *top, heap *h, item next) {
+  item *items = items_of(h);
   size_t at = h->count++;
   // The capacity is 2, 4, 8 and so on.
-  if (at != 1 && (at & (at - 1)) == 0) {
-    item *larger = cyc_arena_take(top->arena, (at > 0 ? 2 * at : 2) * sizeof(item));
-    h->items = at > 0 ? memcpy(larger, h->items, at * sizeof(item)) : larger;
+  if (at >= 2 && (at & (at - 1)) == 0) {
+    items = memcpy(cyc_arena_take(top->arena, 2 * at * sizeof(item)), items, at * sizeof(item));
+    h->many = items;
   }
-  for (; at > 0 && is_worse(next, h->items[(at - 1) / 2]); at = (at - 1) / 2) {
-    h->items[at] = h->items[(at - 1) / 2];
+  for (; at > 0 && is_worse(next, items[(at - 1) / 2]); at = (at - 1) / 2) {
+    items[at] = items[(at - 1) / 2];
   }
-  h->items[at] = next;
+  items[at] = next;
 }
 
 static void keep(cyc_top *top, heap *h, cyc_shuffle_key order, cyc_shuffle_key value) {
   const bool is_full = h->count == top->limit;
-  const uint32_t length = order.length + value.length;
-  kept_row *row = is_full ? h->items[0].row : NULL;
-  if (row == NULL || row->capacity < length) {
-    uint32_t size = ((uint32_t)offsetof(kept_row, bytes) + length + 15) & ~15u;
+  const uint32_t size = row_size(order.length, value.length);
+  kept_row *row = is_full ? items_of(h)[0].row : NULL;
+  if (row == NULL || row_size(row->order_length, row->value_length) < size) {
     row = cyc_arena_take(top->arena, size);
-    row->capacity = size - (uint32_t)offsetof(kept_row, bytes);
   }
-  row->arrival = top->arrivals++;
-  row->order_length = order.length;
-  row->value_length = value.length;
-  memcpy(mempcpy(row->bytes, order.bytes, order.length), value.bytes, value.length);
+  *row = (kept_row){top->split, top->arrivals++, order.length, value.length};
+  memcpy(mempcpy(row->bytes, order.bytes + 8, tail(order.length)), value.bytes, value.length);
   item next = {key_prefix(order.bytes, order.length), row};
-  if (is_full) replace_top(h->items, h->count, next);
+  if (is_full) replace_top(items_of(h), h->count, next);
   else push(top, h, next);
-  h->worst = h->items[0].prefix;
+  h->worst = items_of(h)[0].prefix;
 }
 
 void cyc_top_add(cyc_top *top, cyc_batch *batch, cyc_fields key, uint32_t group_fields,
-  cyc_fields value, cyc_pairs *pairs) {
+  cyc_fields value, uint32_t split, cyc_pairs *pairs) {
+  top->split = split;
   const uint32_t total = batch->selected_count;
   const cyc_fields group = {key.all, group_fields};
   const cyc_fields order = {key.all + group_fields, key.count - group_fields};
@@ -114,16 +133,16 @@ void cyc_top_add(cyc_top *top, cyc_batch *batch, cyc_fields key, uint32_t group_
   const packed orders = cyc_pack(batch, order, batch->selected, total);
   uint32_t *places = PER_ROW(batch, uint32_t), *rows = PER_ROW(batch, uint32_t), count = 0;
   for (uint32_t i = 0; i < total; i++) {
-    if (i + 16 < total) __builtin_prefetch(heaps[i + 16] + 2);
+    if (i + 16 < total) __builtin_prefetch(heaps[i + 16] + 1);
     if (!admits(top, (heap *)heaps[i], packed_at(orders, i))) continue;
-    __builtin_prefetch(((heap *)heaps[i])->items);
+    __builtin_prefetch(items_of((heap *)heaps[i]));
     places[count] = i;
     rows[count++] = batch->selected[i];
   }
   const packed values = cyc_pack(batch, value, rows, count);
   for (uint32_t i = 0; i < count; i++) {
-    const heap *ahead = (heap *)heaps[places[i + 8 < count ? i + 8 : i]];
-    if (ahead->count > 0) __builtin_prefetch(ahead->items[0].row, 1);
+    heap *ahead = (heap *)heaps[places[i + 8 < count ? i + 8 : i]];
+    if (ahead->count > 0) __builtin_prefetch(items_of(ahead)[0].row, 1);
     heap *h = (heap *)heaps[places[i]];
     cyc_shuffle_key rank = packed_at(orders, places[i]);
     if (admits(top, h, rank)) keep(top, h, rank, packed_at(values, i));
@@ -132,11 +151,21 @@ void cyc_top_add(cyc_top *top, cyc_batch *batch, cyc_fields key, uint32_t group_
 
 // Equal rows must reach the shuffle in their order of arrival.
 static void sort_heap(heap *h) {
+  item *items = items_of(h);
   for (size_t count = h->count; count > 1; count--) {
-    item worst = h->items[0];
-    replace_top(h->items, count - 1, h->items[count - 1]);
-    h->items[count - 1] = worst;
+    item worst = items[0];
+    replace_top(items, count - 1, items[count - 1]);
+    items[count - 1] = worst;
   }
+}
+
+static void emit_row(cyc_top *top, cyc_shuffle_record group, item one, cyc_pairs *pairs) {
+  const uint32_t length = one.row->order_length;
+  uint8_t *key = reserve(&top->key, group.key_length + length);
+  uint8_t *order = copy(key, group.key, group.key_length);
+  copy(put_big_endian(order, one.prefix, 8), one.row->bytes, tail(length));
+  emit(pairs, (cyc_shuffle_key){key, (uint32_t)(put_exact(order + length, one.row->split) - key)},
+    (cyc_shuffle_key){one.row->bytes + tail(length), one.row->value_length});
 }
 
 bool cyc_top_emit(cyc_top *top, cyc_pairs *pairs) {
@@ -146,18 +175,13 @@ bool cyc_top_emit(cyc_top *top, cyc_pairs *pairs) {
     heap *h = (heap *)group.value;
     if (top->emitted_rows == 0) sort_heap(h);
     while (top->emitted_rows < h->count) {
-      const kept_row *row = h->items[top->emitted_rows++].row;
-      top->key.length = 0;
-      append(&top->key, (cyc_shuffle_key){group.key, group.key_length});
-      append(&top->key, (cyc_shuffle_key){row->bytes, row->order_length});
-      emit(pairs, contents(top->key),
-        (cyc_shuffle_key){row->bytes + row->order_length, row->value_length});
+      emit_row(top, group, items_of(h)[top->emitted_rows++], pairs);
       if (cyc_shuffle_log_bytes(pairs->log) > limit) return true;
     }
     top->emitted_rows = 0;
   }
   cyc_lookup_reset(&top->groups);
   cyc_arena_reset(top->arena);
-  top->emitted_groups = 0;
+  top->emitted_groups = top->arrivals = 0;
   return false;
 }

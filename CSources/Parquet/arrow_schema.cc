@@ -37,11 +37,46 @@ static void apply_arrow_types(const arrow::FieldVector &stored, std::vector<Fiel
   }
 }
 
+// The value of a member of the JSON object that `text` begins with; empty if there is none.
+static std::string json_member(std::string_view text, std::string_view name) {
+  cyc_cell members[2 * 16];
+  int count = cyc_json_members(bytes_of(text), uint32_t(text.size()), members, 16);
+  // The error may be only that more follows.
+  if (count < 0) count = cyc_json_members(bytes_of(text), uint32_t(-1 - count), members, 16);
+  for (int i = 0; i < std::min(count, 16); i++) {
+    const cyc_cell key = members[2 * i], value = members[2 * i + 1];
+    if (text_of(key.bytes, key.length) != name) continue;
+    std::string found(text_of(value.bytes, value.length));
+    if (value.flags & CYC_CELL_ESCAPED) {
+      found.resize(cyc_json_unescape(value, reinterpret_cast<uint8_t *>(found.data())));
+    }
+    return found;
+  }
+  return "";
+}
+
+// fastparquet stores zones only in the metadata of pandas.
+static void read_pandas_zones(std::string_view json, std::vector<Field> &fields) {
+  const std::string columns = json_member(json, "columns");
+  for (size_t at = columns.find('{'); at != columns.npos; at = columns.find('{', at + 1)) {
+    const std::string_view column = std::string_view(columns).substr(at);
+    const std::string zone = json_member(json_member(column, "metadata"), "timezone");
+    if (zone.empty() || zone == "UTC") continue;
+    auto field = std::ranges::find(fields, json_member(column, "name"), &Field::name);
+    if (field == fields.end() || field->type.kind != CYC_TYPE_TIMESTAMP) continue;
+    field->type.is_utc = true;
+    field->zone = zone.starts_with("UTC") ? zone.substr(3) : zone;
+  }
+}
+
 // A schema that this Arrow cannot read is ignored, because the Parquet types hold without it.
 void read_arrow_schema(const parquet::FileMetaData &file, std::vector<Field> &fields) {
   const auto &metadata = file.key_value_metadata();
   int index = metadata ? metadata->FindKey(schema_key) : -1;
-  if (index < 0) return;
+  if (index < 0) {
+    if (metadata) read_pandas_zones(metadata->Get("pandas").ValueOr(""), fields);
+    return;
+  }
   arrow::Result<std::string> bytes = arrow::util::base64_decode(metadata->value(index));
   if (!bytes.ok()) return;
   arrow::io::BufferReader input(std::make_shared<arrow::Buffer>(*bytes));

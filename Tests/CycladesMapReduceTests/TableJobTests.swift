@@ -23,13 +23,13 @@ struct TableJobTests {
     return (lines.filter { $0 != lines[0] }, summary, job)
   }
 
-  @Test("topk shuffles only the best rows of each task, and the first of equal rows wins")
+  @Test("topk shuffles only the best rows of each thread, and the first of equal rows wins")
   func top() throws {
     let table = ["name,value"] + (0..<20_000).map { "r\($0),\($0 * 7 % 1000)" }
     let result = try run(
       TableSort(order: ["value"], isNumeric: true, isDescending: true, limit: 3), table)
     #expect(result.rows == ["r857,999", "r1857,999", "r2857,999"])
-    #expect(result.summary.shuffledRecords == 3 * result.summary.mapTasks)
+    #expect(result.summary.shuffledRecords == 3 && result.summary.mapTasks > 1)
   }
 
   @Test("a percentile needs no record for each row")

@@ -14,22 +14,40 @@ from support import JobTest, parse
 
 class StoredTypeTest(JobTest):
     def save(self, path, rows_per_group=None, **columns):
-        pq.write_table(pa.table(columns), self.write(path, ""), row_group_size=rows_per_group)
+        pq.write_table(
+            pa.table(columns), self.write(path, ""), row_group_size=rows_per_group
+        )
 
     def rows(self, command, source="--input in"):
         return self.job(f"{command} {source} --output -").splitlines()[1:]
 
     def test_floats_are_their_shortest_decimals(self):
         noise = random.Random(1)
-        values = [2.0**n for n in range(-1074, 1024)] + [0.0, -0.0, 1e15, 1e16, 1e22, 1e23]
-        values += [noise.uniform(-1, 1) * 10 ** noise.randint(-17, 18) for _ in range(20_000)]
-        values += [round(noise.uniform(0, 1e4), noise.randint(0, 12)) for _ in range(20_000)]
+        values = [2.0**n for n in range(-1074, 1024)] + [
+            0.0,
+            -0.0,
+            1e15,
+            1e16,
+            1e22,
+            1e23,
+        ]
+        values += [
+            noise.uniform(-1, 1) * 10 ** noise.randint(-17, 18) for _ in range(20_000)
+        ]
+        values += [
+            round(noise.uniform(0, 1e4), noise.randint(0, 12)) for _ in range(20_000)
+        ]
         values += filter(math.isfinite, struct.unpack("500d", noise.randbytes(4000)))
         self.save("in", n=range(len(values)), v=values)
-        for found, value in zip(self.rows("sort --by n --columns v"), values, strict=True):
+        for found, value in zip(
+            self.rows("sort --by n --columns v"), values, strict=True
+        ):
             self.assertEqual(found, repr(value))
         with localcontext(prec=1000):
-            self.assertEqual(Decimal(self.rows("groupby --sum v")[0]), sum(Decimal(repr(v)) for v in values))
+            self.assertEqual(
+                Decimal(self.rows("groupby --sum v")[0]),
+                sum(Decimal(repr(v)) for v in values),
+            )
 
     def test_statistics_skip_row_groups(self):
         count = range(1000)
@@ -60,7 +78,9 @@ class StoredTypeTest(JobTest):
             ("name=null", 100, 100),
         ):
             with self.subTest(condition):
-                summary = self.job(f"groupby --count --where {condition} --input in --overwrite --output out --json")
+                summary = self.job(
+                    f"groupby --count --where {condition} --input in --overwrite --output out --json"
+                )
                 self.assertEqual(parse(self.parts("out")[0].decode())[1], [str(rows)])
                 self.assertEqual(json.loads(summary)["records"], read)
 
@@ -82,26 +102,148 @@ class StoredTypeTest(JobTest):
             "ends>2025-01-01": 1,
             "ends=infinity": 1,
         }.items():
-            self.assertEqual(self.rows(f"groupby --where {condition}"), [str(count)], condition)
+            self.assertEqual(
+                self.rows(f"groupby --where {condition}"), [str(count)], condition
+            )
 
     def test_the_zone_chooses_the_calendar(self):
-        self.save("in", at=pa.array([datetime(2023, 12, 31, 23, tzinfo=UTC)], pa.timestamp("us", "Europe/Rome")))
-        self.assertEqual(self.rows("groupby --by year(at) --where at>=2024-01-01"), ["2024,1"])
-        self.assertEqual(self.rows("groupby --by hour(at) --time-zone America/New_York"), ["2023-12-31T18:00,1"])
+        self.save(
+            "in",
+            at=pa.array(
+                [datetime(2023, 12, 31, 23, tzinfo=UTC)],
+                pa.timestamp("us", "Europe/Rome"),
+            ),
+        )
+        self.assertEqual(
+            self.rows("groupby --by year(at) --where at>=2024-01-01"), ["2024,1"]
+        )
+        self.assertEqual(
+            self.rows("groupby --by hour(at) --time-zone America/New_York"),
+            ["2023-12-31T18:00,1"],
+        )
         self.assertEqual(self.rows("sort --by at"), ["2024-01-01 00:00:00+01:00"])
+
+    def test_local_times_are_in_the_stored_zone(self):
+        at = pa.array(
+            [datetime(2023, 12, 31, 23, 30, tzinfo=UTC)],
+            pa.timestamp("us", "Europe/Rome"),
+        )
+        self.save("in", at=at, day=[date(2024, 1, 1)])
+        self.write(
+            "other", "at,w\n2024-01-01 00:30:00,local\n2023-12-31 23:30:00,utc\n"
+        )
+        self.assertEqual(self.rows("groupby --where at>=day"), ["1"])
+        self.assertEqual(
+            [
+                row.split(",")[-1]
+                for row in self.rows("join --on at", "--left in --right other")
+            ],
+            ["local"],
+        )
+        with pq.ParquetWriter(
+            self.folder / "in", pa.schema({"at": at.type}), store_schema=False
+        ) as writer:
+            writer.write(pa.table({"at": at}))
+            columns = [{"metadata": {"timezone": "Europe/Rome"}, "name": "at"}]
+            writer.add_key_value_metadata({"pandas": json.dumps({"columns": columns})})
+        self.assertEqual(self.rows("groupby --by year(at)"), ["2024,1"])
+        self.assertEqual(
+            self.rows("groupby --by year(at) --time-zone -05:00"), ["2023,1"]
+        )
+
+    def test_a_repeated_hour_is_two_groups(self):
+        hours = [datetime(2022, 11, 6, hour, tzinfo=UTC) for hour in (6, 7)]
+        at = pa.array(hours, pa.timestamp("us", "America/Chicago"))
+        self.save("in", at=at)
+        self.assertEqual(
+            self.rows("groupby --by hour(at)"),
+            ["2022-11-06T01:00,1", "2022-11-06T01:00-06:00,1"],
+        )
+        self.job("groupby --by hour(at) --input in --format parquet --output out")
+        self.assertEqual(pq.read_table(self.folder / "out")[0].combine_chunks(), at)
+
+    def test_strings_against_dates_and_numbers(self):
+        self.save(
+            "in",
+            at=["2024-01-01T08:00:00Z", "2024-01-01T15:00:00Z", ""],
+            n=["1", "5", "N/A"],
+        )
+        self.assertEqual(self.rows("groupby --where 'at<2024-01-01 12:00'"), ["1"])
+        self.fails("groupby --where n>3 --input in --output -", "N/A", "--type")
+
+    def test_a_common_type_loses_nothing(self):
+        exact = [Decimal("12345678901234567.89"), Decimal("12345678901234567.88")]
+        end = datetime.fromisoformat("9999-12-31")
+        last = pa.array([end, None], pa.timestamp("us"))
+        self.save(
+            "in/a.parquet",
+            f=pa.array([0.1, 0.1], pa.float32()),
+            d=exact,
+            t=last,
+            tags=[[], []],
+        )
+        self.save(
+            "in/b.parquet",
+            f=[0.1],
+            d=[1.5],
+            t=pa.array([0], pa.timestamp("ns")),
+            tags=[[1]],
+        )
+        self.assertEqual(self.rows("groupby --by f"), ["0.1,3"])
+        self.assertEqual(
+            self.rows("sort --by d --columns d,tags"),
+            ["1.5,[1]", f"{exact[1]},[]", f"{exact[0]},[]"],
+        )
+        to_parquet = "--input in --format parquet --output out"
+        self.fails(f"groupby --by d {to_parquet}", "a.parquet", '"d"')
+        self.fails(
+            f"sort --by t --columns t {to_parquet}", "a.parquet", "--type 't=date'"
+        )
+        self.job(f"sort --by t --columns t --type t=date {to_parquet}")
+        self.assertIn(end, pq.read_table(self.folder / "out")[0].to_pylist())
+
+    def test_the_type_of_nulls_is_copied(self):
+        self.save("in", n=[1], v=[None])
+        self.job("sort --by v --input in --format parquet --output out")
+        self.assertEqual(
+            pq.read_table(self.folder / "out"), pq.read_table(self.folder / "in")
+        )
+
+    def test_a_small_file_of_large_values_is_not_broadcast(self):
+        self.save("large", k=range(100_000))
+        self.save(
+            "small",
+            k=range(-4000, 0),
+            v=pa.DictionaryArray.from_arrays([0] * 4000, ["x" * 100_000]),
+        )
+        self.within_budget("join --left large --right small --on k", 200)
 
     def test_files_that_differ(self):
         for n in range(40):
             self.save(f"in/{n:02}.parquet", v=[1])
         self.save("in/late.parquet", v=[1.0, 0.5], fee=[5, None], user=[{"id": 7}] * 2)
-        self.assertEqual(self.rows("groupby --by v --count --sum fee --max user.id"), ["0.5,1,,7", "1,41,5,7"])
+        self.assertEqual(
+            self.rows("groupby --by v --count --sum fee --max user.id"),
+            ["0.5,1,,7", "1,41,5,7"],
+        )
         self.assertEqual(self.rows("sort --by v")[:2], ['0.5,,"{""id"":7}"', "1,,"])
 
     def test_bad_input(self):
-        self.save("in/a.parquet", v=[2**53 + 1], w=[1], tags=[[1]], at=pa.array([0], pa.timestamp("ms", "Mars/Gale")))
+        self.save(
+            "in/a.parquet",
+            v=[2**53 + 1],
+            w=[1],
+            tags=[[1]],
+            at=pa.array([0], pa.timestamp("ms", "Mars/Gale")),
+        )
         self.save("in/b.parquet", v=[0.5], w=[True])
         for command, *words in (
-            ("sort --by v --columns v --format parquet", "a.parquet", '"v"', "overflows"),
+            (
+                "sort --by v --columns v --format parquet",
+                "a.parquet",
+                '"v"',
+                "overflows",
+            ),
             ("groupby --by w", "a.parquet", "b.parquet", '"w"'),
             ("sort --by tags --columns v", "a.parquet", '"tags"', "nested"),
             ("groupby --by day(at)", "a.parquet", '"at"', "Mars/Gale"),

@@ -6,6 +6,7 @@ import os
 import shlex
 import subprocess
 import tempfile
+import time
 import unittest
 from pathlib import Path
 
@@ -92,6 +93,28 @@ class JobTest(unittest.TestCase):
 
     def start_job(self, command, **options):
         return self.start(CYCLADES, "mapreduce", *shlex.split(command), **options)
+
+    def within_budget(self, command, mebibytes=128):
+        job = self.start_job(
+            f"{command} --memory 64 --no-sync --overwrite --output out"
+        )
+        peak = 0
+        while not os.waitid(os.P_PID, job.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+            with open(f"/proc/{job.pid}/status") as status:
+                peak = max(
+                    [
+                        peak,
+                        *(
+                            int(line.split()[1])
+                            for line in status
+                            if line.startswith("VmHWM")
+                        ),
+                    ]
+                )
+            time.sleep(0.02)
+        self.assertEqual(job.wait(), 0, job.log.read_text())
+        self.assertLess(peak, mebibytes << 10)
+        return b"".join(self.parts("out"))
 
     def cluster(self, worker_flags="", workers=2):
         """Starts a node and workers that get no files from the driver but over the network. Returns the flag."""

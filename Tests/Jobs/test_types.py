@@ -1,7 +1,5 @@
 """The types of columns: what is inferred, checked and compared."""
 
-import os
-import time
 from decimal import Decimal
 
 from support import JobTest, parse
@@ -68,6 +66,15 @@ class TypeTest(JobTest):
         self.refuses("opens\n13:00:00\n", "groupby --where opens<=13:00", "--type")
         self.on("v\n10\n9\n", "sort --by v")
         self.assertIn('warning: column "v" has numbers', self.errors)
+
+    def test_amounts_after_the_first_and_a_dated_footnote(self):
+        footed = "k,v\na,1\nb,2\nTotal,3\nExported Jan 5, 2024\n"
+        self.check(
+            ('v\n$1.00\n"$1,250.50"\n($45.00)\n-$0.25\n"12,34,567.00"\n', "groupby --sum v", "1235773.25"),
+            (footed, "groupby --sum v --totals skip", "3"),
+        )
+        self.refuses(footed, "groupby --sum v", "--totals")
+        self.refuses('v\n$1.00\n"$1234,567.00"\n', "groupby --sum v", "line 3")
 
     def test_dates(self):
         times = "at\n2024-03-31T23:30:00-02:00\n2024-04-01 01:00:00.50Z\nNA\n"
@@ -219,28 +226,6 @@ class TypeTest(JobTest):
             self.job(command + " --type id=number"), "id,x,y\n1,a,d\n2,b,e\n"
         )
         self.assertNotIn("warning", self.errors)
-
-    def within_budget(self, command):
-        job = self.start_job(
-            f"{command} --memory 64 --no-sync --overwrite --output out"
-        )
-        peak = 0
-        while not os.waitid(os.P_PID, job.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
-            with open(f"/proc/{job.pid}/status") as status:
-                peak = max(
-                    [
-                        peak,
-                        *(
-                            int(line.split()[1])
-                            for line in status
-                            if line.startswith("VmHWM")
-                        ),
-                    ]
-                )
-            time.sleep(0.02)
-        self.assertEqual(job.wait(), 0, job.log.read_text())
-        self.assertLess(peak, 128 << 10)
-        return b"".join(self.parts("out"))
 
     def test_a_hot_key_and_a_median_beyond_memory(self):
         count = 3_000_000

@@ -79,6 +79,7 @@ typedef struct {
   uint8_t mark;       // the decimal mark, or 0 if every cell is irregular
   bool is_doubtful;   // whether three decimals might be a group of thousands
   bool assumes_point; // whether they are not, unless they are quoted
+  uint32_t currency;  // the bytes of the sign before the column's amounts, the first lowest; or 0
 } cyc_number_format;
 
 // Empty and irregular cells are null.
@@ -111,17 +112,20 @@ cyc_column cyc_to_numbers(cyc_batch *batch, cyc_column column);
 cyc_column cyc_to_padded_numbers(cyc_batch *batch, cyc_column column);
 cyc_column cyc_to_scale(cyc_batch *batch, cyc_column numbers, int32_t scale, bool rounds);
 cyc_column cyc_to_floats(cyc_batch *batch, cyc_column numbers, bool is_single, bool rounds);
+// A 32-bit 0.1 becomes the 64-bit 0.1.
+cyc_column cyc_to_doubles(cyc_batch *batch, cyc_column floats);
 cyc_column cyc_without_nan(cyc_batch *batch, cyc_column column);
 // Between dates, timestamps and written dates. Local times become instants in `zone`.
 cyc_column cyc_to_time(
   cyc_batch *batch, cyc_column column, cyc_type from, cyc_type to, cyc_zone *zone);
 
 // The year, or the number of the month, day or hour, by a precision of cyc_date. The calendar of
-// an instant is that of `zone`.
+// an instant is that of `zone`. Each hour has a second number for when the zone repeats it.
 cyc_column cyc_to_periods(
   cyc_batch *batch, cyc_column column, cyc_type from, uint8_t precision, cyc_zone *zone);
-// Those periods as written dates.
-cyc_column cyc_period_dates(cyc_batch *batch, cyc_column periods, uint8_t precision);
+// Those periods as written dates. A repeated hour has its offset.
+cyc_column cyc_period_dates(
+  cyc_batch *batch, cyc_column periods, uint8_t precision, cyc_zone *zone);
 
 // ---------------------------------------------------------------------------------------------
 // Conditions and formulas

@@ -8,7 +8,7 @@
 // Aggregation. The pairs of a group, in the order of their keys:
 //
 //   group [0 spelling]        the number of rows, then a count and a number for each measure
-//   group 1 measure value     nothing: a distinct value
+//   group 1 measure value     nothing: a distinct value, or a task's first or last
 //   group 1 measure least     a chunk of the values of a percentile
 
 typedef enum {
@@ -55,9 +55,10 @@ void cyc_reducer_finish(cyc_reducer *reducer, bool even_if_empty, cyc_rows *rows
 typedef struct cyc_top cyc_top;
 cyc_top *cyc_top_create(uint64_t limit);
 void cyc_top_destroy(cyc_top *top);
-// The key is `group_fields` fields of the group, and then those of the order.
+// The key is `group_fields` fields of the group, and then those of the order. The emitted keys end
+// with the row's split, which decides between equal rows of different tasks.
 void cyc_top_add(cyc_top *top, cyc_batch *batch, cyc_fields key, uint32_t group_fields,
-  cyc_fields value, cyc_pairs *pairs);
+  cyc_fields value, uint32_t split, cyc_pairs *pairs);
 size_t cyc_top_bytes(const cyc_top *top);
 // Like cyc_combiner_emit.
 bool cyc_top_emit(cyc_top *top, cyc_pairs *pairs);

@@ -111,11 +111,11 @@ import Glibc
     } else if from.columnKind == .date, type.columnKind == .date {
       unsafe result = cyc_to_time(raw, result, from.raw, type.raw, zone?.raw)
     } else if from.kind == .float, type.kind == .float {
-      unsafe result.is_single = type.width < 64
+      if type.width == 64 { unsafe result = cyc_to_doubles(raw, result) }
     } else {
       unsafe result = cyc_to_numbers(raw, result)
       if type.kind == .float {
-        unsafe result = cyc_to_floats(raw, result, type.width < 64, !from.isInteger)
+        unsafe result = cyc_to_floats(raw, result, type.width < 64, from == .number)
       } else if type.kind != .number {
         unsafe result = cyc_to_scale(raw, result, Int32(type.scale), type.kind == .duration)
       }
@@ -129,8 +129,8 @@ import Glibc
       cyc_to_periods(raw, dates.raw, dates.type.raw, unit.precision, calendar?.raw), .integer)
   }
 
-  func dates(ofPeriods periods: Column, _ unit: DateUnit) -> Column {
-    unsafe Column(cyc_period_dates(raw, periods.raw, unit.precision), .writtenDate)
+  func dates(ofPeriods periods: Column, _ unit: DateUnit, calendar: Zone?) -> Column {
+    unsafe Column(cyc_period_dates(raw, periods.raw, unit.precision, calendar?.raw), .writtenDate)
   }
 }
 

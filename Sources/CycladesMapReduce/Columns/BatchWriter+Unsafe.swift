@@ -10,7 +10,7 @@ struct ResultColumn {
 
   enum Meaning {
     case values(StoredType)
-    case periods(DateUnit)
+    case periods(DateUnit, calendar: Zone?)
   }
 }
 
@@ -80,15 +80,16 @@ struct ResultColumn {
     let type = isText ? .text : result.output.type
     switch result.meaning {
     case .values(let meant): column = try convert(column, to: meant, result.output.name)
-    case .periods(let unit) where type != .integer: column = batch.dates(ofPeriods: column, unit)
+    case .periods(let unit, let calendar) where type != .integer:
+      column = batch.dates(ofPeriods: column, unit, calendar: calendar)
     default: break
     }
     return try convert(column, to: type, result.output.name)
   }
 
   private func convert(_ column: Column, to type: StoredType, _ name: String) throws -> Column {
-    let zone = column.type.zone
-    if type == .text, !zone.isEmpty, zones[zone] == nil {
+    let zone = type == .text ? column.type.zone : column.type == .writtenDate ? type.zone : ""
+    if !zone.isEmpty, zones[zone] == nil {
       zones[zone] = try Zone(zone, of: "column \(name.utf8.excerpt())")
     }
     let converted = batch.convert(column, to: type, zone: zones[zone])

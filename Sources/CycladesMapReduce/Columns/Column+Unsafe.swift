@@ -5,6 +5,9 @@ internal import CCycladesColumns
   var raw: cyc_column
   var type: StoredType
 
+  /// `CYC_FOREVER`, which Swift cannot import.
+  private static let forever: Int128 = 1 << 120
+
   init(_ raw: cyc_column, _ type: StoredType) {
     unsafe self.raw = raw
     self.type = type
@@ -16,6 +19,7 @@ internal import CCycladesColumns
   }
 
   func exact(_ row: Int) -> Int128 { unsafe raw.values.assumingMemoryBound(to: Int128.self)[row] }
+  func isInfinite(_ row: Int) -> Bool { abs(exact(row)) == Self.forever }
   func double(_ row: Int) -> Double { unsafe raw.values.assumingMemoryBound(to: Double.self)[row] }
 
   /// The column must come from `Batch.nullable`.
@@ -26,7 +30,8 @@ internal import CCycladesColumns
 
   /// Makes a timestamp `infinity` or `-infinity`. The column must come from `Batch.nullable`.
   func setInfinite(_ row: Int, isNegative: Bool) {
-    unsafe raw.values.assumingMemoryBound(to: Int128.self)[row] = (isNegative ? -1 : 1) << 120
+    unsafe raw.values.assumingMemoryBound(to: Int128.self)[row] =
+      isNegative ? -Self.forever : Self.forever
     setNull(row, false)
   }
 

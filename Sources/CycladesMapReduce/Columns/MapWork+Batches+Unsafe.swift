@@ -19,6 +19,14 @@ extension MapWork {
     if log?.byteCount ?? 0 > Self.runBytes, !isSample { try flush() }
   }
 
+  /// Whether an operator of this size is full. What it emits then goes to disk, because it keeps its
+  /// memory beside the log and the input's pages.
+  func mustDrain(_ byteCount: Int) throws -> Bool {
+    guard byteCount > flushBytes, !isSample else { return false }
+    if flushBytes < Self.flushLimit { try output.spillFromNowOn() }
+    return true
+  }
+
   /// Empties an operator, whose `emit` returns true while it has more.
   ///
   /// The operator may take all the memory for pairs. The log then gets the share of a merge's

@@ -24,7 +24,7 @@ public struct JobConfiguration: Sendable {
   ///
   /// The upper bits of a key's XXH3-64 hash select its part, so changing this number redistributes
   /// the same lines. The default, nil, makes one part per 64 MiB of input, between 4 and 1,024, a
-  /// size at which a part's keys make the best use of the CPU caches.
+  /// size at which a part's keys make the best use of the CPU caches. Parquet counts twice.
   public var partitions: Int?
   /// The number of worker processes, or 0 to run everything in this process.
   ///
@@ -35,8 +35,9 @@ public struct JobConfiguration: Sendable {
   /// may use, and 1 runs the whole job on the calling thread.
   public var threads = 0
   /// The size of a map task's input, 64 KiB to 1 GiB. It is independent of the number of workers,
-  /// so that values are always combined in the same order.
-  public var splitBytes = 32 << 20
+  /// so that values are always combined in the same order. The default is 32 MiB, or 16 for Parquet.
+  public var splitBytes = defaultSplitBytes
+  static let defaultSplitBytes = 32 << 20
   /// The number of bad records to skip before the job fails.
   ///
   /// A record is bad if `map` throws on it or crashes a worker process with it. Skipped records are

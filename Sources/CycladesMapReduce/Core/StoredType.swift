@@ -31,6 +31,13 @@ struct StoredType: Codable, Hashable, Sendable, CustomStringConvertible {
   /// The type in which all dates and timestamps compare.
   static let instant = StoredType(kind: .timestamp, scale: 9, isUTC: true)
 
+  /// The same, in which local times have the first zone that one of these types has.
+  static func instant(beside types: [StoredType?]) -> StoredType {
+    var type = instant
+    type.zone = types.compactMap { $0?.zone }.first { !$0.isEmpty } ?? ""
+    return type
+  }
+
   /// The type for the JSON of a Swift value.
   static func of(_ type: Any.Type) -> StoredType {
     if let type = type as? any HasStoredType.Type { return type.storedType }
@@ -75,7 +82,7 @@ struct StoredType: Codable, Hashable, Sendable, CustomStringConvertible {
     guard kind == other.kind, isScalar else { return nil }
     var finer = scale > other.scale || scale == other.scale && detail.isEmpty ? self : other
     finer.isUTC = isUTC || other.isUTC
-    if zone != other.zone { finer.zone = "" }
+    if zone != other.zone { finer.zone = isUTC == other.isUTC ? "" : max(zone, other.zone) }
     if finer.isUTC { finer.detail = "" }
     return finer
   }

@@ -37,14 +37,20 @@ final class BlockStore {
   /// Creates a spill file, which lives as long as any of its blocks.
   func newFile() throws -> SpillFile { try SpillFile(in: folder) }
 
+  /// The file for blocks that do not fit in memory.
+  func sharedFile() throws -> SpillFile {
+    let shared = try file ?? newFile()
+    file = shared
+    return shared
+  }
+
   /// Stores a block in the given file. Without one, the block stays in memory if there is room.
   func keep(_ frame: Bytes, in named: SpillFile? = nil) throws -> StoredBlock {
     if named == nil && usage.byteCount + frame.byteCount <= limit {
       residentBytes += frame.byteCount
       return .resident(frame)
     }
-    let file = try named ?? file ?? newFile()
-    if named == nil { self.file = file }
+    let file = try named ?? sharedFile()
     spilledBytes += frame.byteCount
     let offset = try unsafe frame.withUnsafeBytes { try unsafe file.append($0) }
     return .spilled(file, offset: offset, byteCount: frame.byteCount)

@@ -138,6 +138,8 @@
   /// The header of the output, if it is written as a table.
   var columns: [OutputColumn] = []
   var reduce = ReduceCode.merging
+  /// Like `JobCode.ignoresOrder`, where that depends on the arguments.
+  var ignoresOrder = false
   /// Writes the output of at most the given number of merged groups. Returns false after the last.
   let merge: (GroupCursor, Int, inout ReduceOutput) throws -> Bool
   /// The job's own partitioning, if it has one.

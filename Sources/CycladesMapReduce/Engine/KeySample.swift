@@ -20,7 +20,8 @@ struct KeySample {
     guard let log = context.work.log else { return [] }
     let task = try code.makeTask(setup)
     let mapper = try task.makeMapper(context)
-    let count = min(splits, plan.splits.count)
+    // A look at Parquet decompresses whole pages.
+    let count = min(splits / (setup.tables.contains(where: \.isParquet) ? 2 : 1), plan.splits.count)
     // A split is left out while those before it took more than their share, so that a sample of
     // large records is spread over the input as well.
     for index in 0..<count where log.byteCount <= limit / count * index {

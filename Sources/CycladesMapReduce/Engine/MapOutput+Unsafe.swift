@@ -24,7 +24,7 @@ final class MapOutput {
   private(set) var digest: UInt64 = 0
   private let store: BlockStore
   private let blockSize: Int
-  private let file: SpillFile?
+  private var file: SpillFile?
   private var runs = 0
 
   /// Padding after a block's records: 16 bytes for readers, plus alignment of the frame to 8 bytes.
@@ -45,6 +45,8 @@ final class MapOutput {
   deinit {
     for partition in blocks { for block in partition { store.release(block) } }
   }
+
+  func spillFromNowOn() throws { file = try file ?? store.sharedFile() }
 
   /// Writes arranged records as one run; a record larger than a block has one of its own.
   func write(_ source: some RecordSource, _ arrangement: Arrangement) throws {

@@ -3,6 +3,8 @@ internal import CycladesTransport
 /// One attempt at one map task, run window by window.
 final class MapTask {
   let output: MapOutput
+  /// Whether it may go on with later splits.
+  let ignoresOrder: Bool
   private let work: MapWork
   private let mapper: any SplitMapper
 
@@ -14,6 +16,7 @@ final class MapTask {
     skips: [BadRecord] = [], reportsCrashes: Bool = false
   ) throws {
     let task = try code.makeTask(setup.naming(name))
+    ignoresOrder = code.ignoresOrder || task.ignoresOrder
     output = MapOutput(name, partitions: setup.partitions, memory: memory)
     let partitioner = Partitioner(
       count: setup.partitions, boundaries: setup.boundaries,
@@ -53,7 +56,10 @@ final class MapTask {
   func step() throws -> Bool { try mapper.step() }
 
   /// Continues the same task with another split.
-  func go(on split: InputSplit) { mapper.begin(split) }
+  func go(on split: InputSplit, index: Int) {
+    work.split = index
+    mapper.begin(split)
+  }
 
   /// Seals the output; called once, after the last step.
   func finish() throws -> MapReport {

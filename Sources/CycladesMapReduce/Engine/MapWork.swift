@@ -15,13 +15,13 @@
   /// Where the window lies, for errors.
   private var position = InputPosition(path: "", offset: 0)
 
-  private let output: MapOutput
+  let output: MapOutput
   private let badRecordLimit: Int
   /// Whether the driver is looking at the input before the job.
   let isSample: Bool
   /// Set for a sample or a survey, because the job itself reports bad records.
   var ignoresBadRecords: Bool
-  /// The index of the split that is mapped, or of the first.
+  /// The index of the split that is mapped.
   var split: Int
   /// Records that crashed an earlier attempt.
   private let skips: [BadRecord]

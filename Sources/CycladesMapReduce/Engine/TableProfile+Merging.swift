@@ -1,11 +1,11 @@
 extension TableProfile {
   /// Adds the profile of the rows that come next. The result does not depend on where the table
   /// was split.
-  mutating func merge(_ later: TableProfile, givenTypes: [String: TableOptions.ColumnType]) throws {
+  mutating func merge(_ later: TableProfile, _ request: TableRequest) throws {
     // Sorted, so that every run reports the same conflict.
     for (name, other) in later.columns.sorted(by: { $0.key < $1.key }) {
       var column = self[name]
-      try column.mergeStoredType(other, name: name, isTypeGiven: givenTypes[name] != nil)
+      try column.mergeStoredType(other, name: name, request)
       column.mergeCells(other)
       columns[name] = column
     }
@@ -29,10 +29,11 @@ extension TableProfile {
 }
 
 extension ColumnProfile {
-  mutating func mergeStoredType(_ later: ColumnProfile, name: String, isTypeGiven: Bool)
+  mutating func mergeStoredType(_ later: ColumnProfile, name: String, _ request: TableRequest)
     throws
   {
     isMixed = isMixed || later.isMixed
+    mayRound = mayRound || later.mayRound
     isWidened = isWidened || later.isWidened
     hasSeveralZones = hasSeveralZones || later.hasSeveralZones
     guard let first = stored else {
@@ -42,15 +43,22 @@ extension ColumnProfile {
     }
     guard let type = later.stored, type != first else { return }
     isWidened = true
-    if type.kind == first.kind, type.zone != first.zone { hasSeveralZones = true }
+    if (type.kind == .float) != (first.kind == .float) { mayRound = true }
+    if type.isUTC, first.isUTC, type.zone != first.zone { hasSeveralZones = true }
     if let common = first.unified(with: type) { return stored = common }
+    // As JSON, nested values of any shape can share a column.
+    let areNested = type.kind == .nested && first.kind == .nested
+    if areNested, !request.output.isParquet { return }
     isMixed = true
-    guard !isTypeGiven else { return }
-    let other = type.description == first.description ? "another shape" : first.description
+    guard request.types[name] == nil else { return }
+    let conflict =
+      areNested
+      ? "other members or element types; --type '\(name)=text' copies both as JSON"
+      : "\(first); choose one with --type"
     throw MapReduceError(
       .input,
       "input '\(later.storedIn)' has the type \(type) in column \(name.utf8.excerpt()), but "
-        + "'\(storedIn)' has \(other); choose one with --type")
+        + "'\(storedIn)' has \(conflict)")
   }
 
   fileprivate mutating func mergeCells(_ later: ColumnProfile) {

@@ -88,6 +88,8 @@ struct ColumnProfile: Codable, Hashable, Sendable {
   /// Whether those files have different types, and different time zones.
   var isWidened = false
   var hasSeveralZones = false
+  /// Whether `stored` is a float, although some files have exact numbers.
+  var mayRound = false
   /// Whether some file stores no type, or one that only `--type` reconciles with the others.
   var isMixed = false
 

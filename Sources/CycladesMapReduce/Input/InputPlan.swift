@@ -19,7 +19,7 @@ struct InputPlan: Sendable {
   private var openBytes = 0
 
   /// The default number of output parts, which also depends only on the input.
-  var partitions: Int { min(max(4, byteCount >> 26), 1024) }
+  func partitions(density: Int = 1) -> Int { min(max(4, (byteCount * density) >> 26), 1024) }
 
   /// Plans files that were found by `InputFiles`. Files of up to `wholeBytes` are not cut.
   init(_ files: [InputFile], format: RecordFormat, splitBytes: Int, wholeBytes: Int = -1) {

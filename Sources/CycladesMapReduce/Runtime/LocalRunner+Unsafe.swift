@@ -166,7 +166,7 @@ import Synchronization
       guard index < splits.count else { break }
       let start = trace.now
       if open == nil { first = index }
-      open?.go(on: splits[index])
+      open?.go(on: splits[index], index: index)
       let task = try retrying {
         let task =
           try open
@@ -177,7 +177,7 @@ import Synchronization
         return task
       }
       unsealed += 1
-      open = job.code.ignoresOrder ? task : nil
+      open = task.ignoresOrder ? task : nil
       if open == nil { try seal(task, first, &unsealed) }
       state.withLock {
         $0.mapped += 1

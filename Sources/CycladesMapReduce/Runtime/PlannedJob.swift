@@ -83,12 +83,17 @@ struct PlannedJob {
       }
     }
     self.configuration = configuration
+    // A byte of Parquet is about twice the work of a byte of text.
+    let density = !tables.isEmpty && setup.tables.allSatisfy(\.isParquet) ? 2 : 1
+    let isDefaultSplit = configuration.splitBytes == JobConfiguration.defaultSplitBytes
     plan = InputPlan(
-      files, format: code.format, splitBytes: configuration.splitBytes,
+      files, format: code.format,
+      splitBytes: configuration.splitBytes / (isDefaultSplit ? density : 1),
       wholeBytes: tables.isEmpty ? -1 : configuration.wholeTableBytes)
     setup.broadcast = try code.broadcast?(setup, files, configuration.memoryBytes) ?? []
     let isSmallTable = configuration.tableOutput != nil && plan.byteCount <= 32 << 20
-    setup.partitions = configuration.partitions ?? (isSmallTable ? 1 : plan.partitions)
+    setup.partitions =
+      configuration.partitions ?? (isSmallTable ? 1 : plan.partitions(density: density))
     // Output to a store is partitioned by shard, so it needs no boundaries.
     if code.order == .total && store == nil {
       setup.boundaries = try KeySample.boundaries(plan, code: code, setup: setup)

@@ -33,7 +33,7 @@ struct CopiedColumn {
 
   /// Without `keepsLiterals`, JSON's 7 and null become the strings "7" and "".
   func read(_ batch: TableBatch, keepsLiterals: Bool = true) -> Column {
-    guard type == .text else { return batch.values(name, as: type) }
+    guard type == .text else { return checked(batch.values(name, as: type), batch) }
     let index = batch.index(name)
     if format.isParquet {
       guard batch.types[index]?.isString != true else { return batch.values(name, as: type) }
@@ -49,6 +49,21 @@ struct CopiedColumn {
       index, options: keepsLiterals ? CYC_KEEP_NULLS | CYC_KEEP_LITERALS : 0,
       editing: isStored ? [] : batch.find(.ambiguousMark, in: index)
     ) { try clarify(batch.row, index) }
+  }
+
+  /// In a finer unit than its file's, a time may exceed Parquet's 64 bits.
+  private func checked(_ column: Column, _ batch: TableBatch) -> Column {
+    guard format.isParquet, [.timestamp, .duration].contains(type.kind), type.detail.isEmpty,
+      batch.types[batch.index(name)] != type
+    else { return column }
+    batch.visit(0..<batch.rows.count) {
+      guard Int64(exactly: column.exact($0)) == nil, !column.isInfinite($0) else { return }
+      throw MapReduceError(
+        .input,
+        "column \(name.utf8.excerpt()) has a \(type) that overflows the finest unit in the table"
+          + (declared == nil && type.kind == .timestamp ? "; try --type '\(name)=date'" : ""))
+    }
+    return column
   }
 
   /// Rewrites 1.200 and 1,200 so that they have one reading, which is the input's.

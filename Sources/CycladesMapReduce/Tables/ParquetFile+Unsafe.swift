@@ -3,7 +3,7 @@ internal import CCycladesColumns
 /// Reads the row groups of a Parquet file as typed columns.
 @safe final class ParquetFile {
   private let module: ParquetModule
-  private let source: RangeSource
+  private var source: RangeSource
   private let name: String
   private var reader: OpaquePointer?
   /// The source's error, which cannot be thrown through the library.
@@ -44,6 +44,14 @@ internal import CCycladesColumns
   }
 
   deinit { unsafe module.functions.close(reader) }
+
+  /// Starts over for another split of the same file, without parsing the footer again.
+  func rewind(_ source: RangeSource) {
+    self.source = source
+    nextGroup = 0
+    rowCount = 0
+    isInGroup = false
+  }
 
   private func read(_ range: cyc_parquet_range, into start: UnsafeMutableRawPointer) -> Bool {
     do {

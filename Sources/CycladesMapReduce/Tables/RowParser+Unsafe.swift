@@ -183,8 +183,9 @@ internal import CCycladesRows
     let summed = cells.indices.filter { CellText.isQuantity(cells[$0]) }
     return !summed.isEmpty
       && rows().allSatisfy { note in
-        !summed.contains { $0 < note.count && CellText.isQuantity(note[$0]) }
-          && (totals.contains(label) || isProse(note))
+        isStamp(note)
+          || !summed.contains { $0 < note.count && CellText.isQuantity(note[$0]) }
+            && (totals.contains(label) || isProse(note))
       }
   }
 
@@ -196,10 +197,20 @@ internal import CCycladesRows
     totals.contains(String(label.prefix { $0 != " " })) || (label + " ").hasPrefix("grand total ")
   }
 
+  /// Whether a row says where or when the file was made. Its date or page may look like a quantity.
+  private static func isStamp(_ cells: [[UInt8]]) -> Bool {
+    let text = ColumnNames.fold(cells.first { !$0.isEmpty }?.text ?? "")
+    let openings = [
+      "exported", "generated", "printed", "downloaded", "last updated", "as of ", "copyright", "©",
+      "source:", "note:",
+    ]
+    return openings.contains(where: text.hasPrefix)
+  }
+
   /// Whether a row begins as a note does, and not as a key whose values are missing.
   private static func isProse(_ cells: [[UInt8]]) -> Bool {
     guard let text = cells.first(where: { !$0.isEmpty })?.text else { return false }
-    return text.prefix(1).contains(where: "*#([†¹".contains)
+    return isStamp(cells) || cells.count == 1 || text.prefix(1).contains(where: "*#([†¹".contains)
       || text.contains(where: \.isLetter)
         && ((text + " ").contains(": ") || text.split(separator: " ").count > 2)
   }

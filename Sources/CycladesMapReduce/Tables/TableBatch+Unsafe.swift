@@ -25,6 +25,7 @@ internal import CCycladesRows
   private var knownNumbers: [Int: Column] = [:]
   /// The results of formulas and their parts, which other formulas may share.
   var knownFormulas: [String: Column] = [:]
+  private var zones: [String: Zone] = [:]
   private var failures: [(row: Int, error: any Error)] = []
 
   init(_ row: TableRow, _ rows: Batch, zone: Zone?, for mapper: any BatchMapper) {
@@ -286,8 +287,17 @@ internal import CCycladesRows
     return column
   }
 
+  /// Without `--time-zone`, local times are in the zone of the type.
   func convert(_ column: Column, to type: StoredType, _ index: Int) -> Column {
-    let converted = rows.convert(column, to: type, zone: type.isString ? nil : zone)
+    if zone == nil, !type.zone.isEmpty, !column.type.isUTC, zones[type.zone] == nil {
+      do {
+        zones[type.zone] = try Zone(type.zone, of: "column \(row.names[index].utf8.excerpt())")
+      } catch {
+        visit(0..<rows.count) { _ in throw MapReduceError(.input, "\(error)") }
+      }
+    }
+    let converted = rows.convert(
+      column, to: type, zone: type.isString ? nil : zone ?? zones[type.zone])
     for number in rows.takeIrregular() {
       let what =
         type.isString

@@ -35,6 +35,8 @@ struct TableInput {
   /// Tells the user how the first files are read.
   func describe(_ request: TableRequest, first: TableLayout, _ name: String) throws {
     for key in request.columns.prefix(request.columnCount(ofFirst: request.keyCount)) {
+      let kind = request.output.isParquet ? request.profile[key].kind : nil
+      if request.givenKind(of: key) ?? kind == .number { continue }
       guard let (a, b) = first.names.index(of: key).flatMap(first.similarCells) else { continue }
       configuration.note(
         "warning: \(name): column \(key.utf8.excerpt()) has \(a.excerpt()) and \(b.excerpt()), "

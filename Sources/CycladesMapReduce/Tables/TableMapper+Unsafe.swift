@@ -9,9 +9,10 @@ internal import CCycladesRows
   private var zone: Zone?
   private var members: SplitMembers?
   private var member: InputMember?
-  /// The parser of the member, which further splits of the same file reuse.
+  /// The reader of the member, which further splits of the same file reuse.
   private var text: (parser: RowParser, batch: TableBatch)?
   private var parquet: (file: ParquetFile, batch: TableBatch)?
+  private var isInParquet = false
   private var bounds: (start: RowBoundary, end: RowBoundary?)?
   /// Where the window begins, how much of it is read, and how large it is to be.
   private var position: InputPosition?
@@ -34,7 +35,9 @@ internal import CCycladesRows
   func finish() throws { try mapper.flush(isLast: true) }
 
   private func closeMember() {
-    (member, bounds, position, parquet) = (nil, nil, nil, nil)
+    if member?.isStored == false { parquet = nil }
+    isInParquet = false
+    (member, bounds, position) = (nil, nil, nil)
     (filled, windowBytes) = (0, context.windowBytes)
   }
 
@@ -76,6 +79,14 @@ internal import CCycladesRows
     requests.firstIndex { $0.sources.contains(segment.source) } ?? 0
   }
 
+  private func isReusable(_ batch: TableBatch?, for member: InputMember, _ segment: InputSegment)
+    -> Bool
+  {
+    guard member.isStored, let row = batch?.row else { return false }
+    return row.table == table(of: segment)
+      && row.file.utf8.elementsEqual(StandardInput.name(of: member.name).utf8)
+  }
+
   private func makeBatch(_ layout: TableLayout, table: Int, file: String) throws -> TableBatch {
     let row = try TableRow(
       layout, requests[table], table: table, file: file, memory: context.memory)
@@ -103,18 +114,23 @@ internal import CCycladesRows
   private func mapParquet(_ source: RangeSource, _ member: InputMember, _ segment: InputSegment)
     throws
   {
-    if parquet == nil {
+    if !isInParquet, !isReusable(parquet?.batch, for: member, segment) {
+      parquet = nil
       let name = StandardInput.name(of: member.name)
       let file = try ParquetFile(
         source, name: name, memoryBytes: context.memory.share.byteCount / 2)
       parquet = (file, try makeBatch(file.layout, table: table(of: segment), file: name))
     }
     guard let (file, batch) = parquet else { return }
+    if !isInParquet { file.rewind(source) }
+    isInParquet = true
     let bytes = member.isStored ? segment.offset..<segment.offset + segment.byteCount : 0..<Int.max
     context.work.beginWindow(
       at: InputPosition(path: member.name, offset: segment.offset), byteCount: 0)
     var cellsLeft = context.windowBytes / 8
-    while cellsLeft > 0 {
+    // A few cells from a dictionary may stand for many bytes, and a sample is never flushed.
+    let byteLimit = (context.work.log?.byteCount ?? 0) + 4 << 20
+    while cellsLeft > 0, context.work.log?.byteCount ?? 0 < byteLimit {
       guard try file.next(batch, within: bytes, for: mapper) else { return closeMember() }
       let count = rows.count
       try map(batch) {
@@ -129,10 +145,8 @@ internal import CCycladesRows
   // MARK: Text
 
   private func open(_ member: InputMember, _ segment: InputSegment) throws {
-    let (table, file, row) = (
-      table(of: segment), StandardInput.name(of: member.name), text?.parser.row
-    )
-    if !member.isStored || row?.table != table || row?.file.utf8.elementsEqual(file.utf8) != true {
+    let (table, file) = (table(of: segment), StandardInput.name(of: member.name))
+    if !isReusable(text?.batch, for: member, segment) {
       text = try LayoutDetector.detect(member, for: requests[table]).map {
         let batch = try makeBatch($0, table: table, file: file)
         return (RowParser(batch.row, survey: mapper as? TableSurvey), batch)

@@ -4,6 +4,8 @@ extension TableRequest {
   /// asked for another.
   func nativeType(of name: String, as wanted: ColumnKind? = nil) -> StoredType? {
     guard let stored = profile[name].stored, !profile[name].isMixed else { return nil }
+    // With --type, the values of files that differ decide, and not the widest type.
+    if types[name] != nil, profile[name].isWidened { return nil }
     guard let kind = wanted ?? types[name]?.kind else { return stored }
     return (kind == .text ? stored.isString : kind == stored.columnKind) ? stored : nil
   }
@@ -31,7 +33,8 @@ extension TableRequest {
 
   /// The type in which a column's values are equal or not. Nothing is guessed.
   func keyType(of name: String, as wanted: ColumnKind? = nil) throws -> StoredType {
-    if let native = nativeType(of: name, as: wanted), !native.isWideDecimal {
+    if let native = nativeType(of: name, as: wanted), !native.isWideDecimal, !profile[name].mayRound
+    {
       guard native.isScalar else {
         throw MapReduceError(
           .input,
@@ -59,7 +62,8 @@ extension TableRequest {
     let column = profile[name]
     let areCodes = column.hasPadded && column.shortest == column.longest
     let hasNumbers = column.kind == .number && !areCodes || column.currency != nil
-    let hasDates = column.kind == .date && !column.evidence.isDisjoint(with: .orders)
+    let hasDates =
+      column.kind == .date && (column.hasTime || !column.evidence.isDisjoint(with: .orders))
     guard types[name] == nil, hasNumbers || hasDates else { return nil }
     let kind: ColumnKind = hasDates ? .date : .number
     return "column \(name.utf8.excerpt()) has \(kind.plural), but is ordered as text; choose with "
@@ -86,6 +90,7 @@ extension TableRequest {
       return StoredType(kind: .decimal, width: 38, scale: stored.scale)
     }
     try profile.requireComplete("Parquet needs the type of column \"\(name)\"")
+    if isParquet, kind == nil, !column.isMixed { return StoredType(kind: .null) }
     func areAll(_ count: Int) -> Bool { kind == nil && count > 0 && count == column.values }
     if areAll(column.booleans) { return .boolean }
     if kind == .date || areAll(column.dates - column.months) {

@@ -221,8 +221,10 @@ internal import CycladesState
 
   /// Lets the fast paths read a column, once `number` has checked its rules.
   func allowPlainNumbers(_ index: Int, mark: TableOptions.DecimalMark?) {
+    let sign = (rules(index).profile.currency ?? "").utf8
     unsafe formats[index] = cyc_number_format(
       mark: missing.hasNumber ? 0 : mark?.byte ?? .point, is_doubtful: mark == nil,
-      assumes_point: rules(index).assumesPoint)
+      assumes_point: rules(index).assumesPoint,
+      currency: sign.count > 4 ? 0 : sign.reversed().reduce(0) { $0 << 8 | UInt32($1) })
   }
 }

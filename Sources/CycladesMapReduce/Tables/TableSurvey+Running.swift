@@ -48,7 +48,7 @@ extension TableSurvey {
   /// Adds the findings of the rows that come next.
   fileprivate func merge(_ encoded: [UInt8], _ request: TableRequest) throws {
     let later: Findings = try JSON.decode(encoded.text)
-    try profile.merge(later.profile, givenTypes: request.types)
+    try profile.merge(later.profile, request)
     for key in later.keys { found(key: key) }
     for path in later.paths { found(path: path) }
   }

@@ -29,7 +29,8 @@ final class TableSurvey: BatchMapper {
     }
     operands = WordSet(terms(.optional).map(\.text))
     let computed = terms(.formula, .sortKey) + terms(.groupKey).filter { $0.unit != nil }
-    interpreted = Set(terms(.optional).isEmpty ? computed.flatMap(\.names) : request.columns)
+    interpreted = Set(
+      request.syntaxes.contains(.optional) ? request.columns : computed.flatMap(\.names))
   }
 
   /// Mostly the stored type says all, and only the footers of Parquet files are read.
@@ -61,7 +62,7 @@ final class TableSurvey: BatchMapper {
       own.storedIn = next.file
       own.isMixed = next.storedType(index) == nil
       let name = next.names[index]
-      try column.mergeStoredType(own, name: name, isTypeGiven: request.types[name] != nil)
+      try column.mergeStoredType(own, name: name, request)
       column.hasFloats = column.hasFloats || own.stored?.kind == .float
       return column
     }

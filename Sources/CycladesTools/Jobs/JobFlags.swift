@@ -196,6 +196,7 @@ struct TableFlags: ParsableArguments {
   var type: [String] = []
 
   @Option(
+    parsing: .unconditional,
     help: ArgumentHelp(
       "The time zone for calendar groups and times without an offset, such as Europe/Rome.",
       valueName: "zone"))

@@ -76,7 +76,7 @@ internal import CCycladesRows
     uncombinedRows -= count
     let groups = unsafe cyc_combiner_groups(combiner)
     if groups > Self.trialGroups, rowCount < groups + groups / 32 { uncombinedRows = 32 * groups }
-    try flush(isLast: unsafe uncombinedRows > 0 || cyc_combiner_bytes(combiner) > work.flushBytes)
+    try flush(isLast: work.mustDrain(unsafe cyc_combiner_bytes(combiner)) || uncombinedRows > 0)
   }
 
   func flush(isLast: Bool) throws {

@@ -102,8 +102,15 @@ struct GroupPlan {
         "column \(name.utf8.excerpt()) has different time zones in different files, and is grouped "
           + "in UTC; choose with --time-zone")
     }
-    let output = OutputColumn(name: term.title, type: types[unit] ?? .text)
-    columns.append(ResultColumn(output: output, field: keys.count, meaning: .periods(unit)))
+    var output = OutputColumn(name: term.title, type: types[unit] ?? .text)
+    let profile = table.profile[name]
+    // Only instants tell the two hours apart that a zone repeats.
+    if unit == .hour, calendar != nil, profile.hasZone || profile.stored?.isUTC == true {
+      output.type.isUTC = true
+      output.type.zone = table.options.timeZone ?? profile.stored?.zone ?? ""
+    }
+    columns.append(
+      ResultColumn(output: output, field: keys.count, meaning: .periods(unit, calendar: calendar)))
     keys.append(
       Key(name: name, type: .integer) {
         $0.rows.periods(of: $0.dates($0.index(name)), unit, calendar: calendar)

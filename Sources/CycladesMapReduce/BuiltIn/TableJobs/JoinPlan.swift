@@ -40,12 +40,16 @@ struct JoinPlan {
     let types = try zip(tables, names).map { try $0.keyType(of: $1) }
     if types[0] == types[1] { return types[0] }
     if let side = types.firstIndex(where: \.isString), !types[1 - side].isString {
-      // The type of one side decides for text of the other, unless that is known to be strings.
+      // The type of one side decides for text of the other, unless that is strings or codes.
       let type = types[1 - side]
-      guard tables[side].givenKind(of: names[side]) == nil else { return .text }
+      let profile = tables[side].profile[names[side]]
+      let areCodes = type.columnKind == .number && (profile.hasPadded || profile.hasBareExponent)
+      guard tables[side].givenKind(of: names[side]) == nil, !areCodes else { return .text }
       return type.columnKind == .number
-        ? .number : type.columnKind == .date ? .instant : type == .boolean ? type : .text
+        ? .number
+        : type.columnKind == .date ? .instant(beside: types) : type == .boolean ? type : .text
     }
+    if types.allSatisfy({ $0.columnKind == .date }) { return .instant(beside: types) }
     let common = types[0].unified(with: types[1])
     if types.allSatisfy({ $0.columnKind == .number }) {
       // A float cannot hold every integer.

@@ -28,12 +28,18 @@ extension Condition {
       return text
     }
     guard table.nativeType(of: name) != nil else { return try guessedConstant(name, table) }
+    // Asking whether strings are before a date asks for the dates that they spell.
+    if type.isString, !isEquality, quote == nil, table.types[name] == nil, number == nil,
+      let date = try date(name, table)
+    {
+      return .constant(date, .instant)
+    }
     return .constant(try constant(of: type, name, table), type.compared)
   }
 
   private var text: Operand { .constant(Constant(text: bytes), .text) }
 
-  private var number: BigDecimal? {
+  var number: BigDecimal? {
     let text = bytes
     return BigDecimal(text) ?? BigDecimal(infinity: text.rawSpan)
   }
@@ -46,7 +52,7 @@ extension Condition {
     var names = kinds.map(\.plural)
     if Set(kinds).count <= 1 {
       switch kinds.first {
-      case .date: return .instant
+      case .date: return .instant(beside: types)
       case .number:
         if types.allSatisfy({ $0.kind == .float }) { return .double }
         let areCodes = [name, other].contains {
@@ -130,7 +136,7 @@ extension Condition {
     }
     let kind = try table.kind(of: name)
     if kind == .date || !isQuoted && !isEquality, let date = try date(name, table) {
-      return .constant(date, .instant)
+      return .constant(date, .instant(beside: [profile.stored]))
     }
     let isMixed = given == nil && profile.values > max(profile.numbers, profile.dates)
     guard let kind, kind != .text, !(isQuoted && given == nil), !(isEquality && isMixed) else {
@@ -205,6 +211,7 @@ extension Condition {
 extension StoredType {
   /// The type in which values of this one compare with a constant.
   fileprivate var compared: StoredType {
-    columnKind == .date ? .instant : columnKind == .number && kind != .float ? .number : self
+    columnKind == .date
+      ? .instant(beside: [self]) : columnKind == .number && kind != .float ? .number : self
   }
 }

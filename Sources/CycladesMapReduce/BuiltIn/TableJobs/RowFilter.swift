@@ -62,21 +62,26 @@ struct RowFilter {
       return numbers
     }
     guard condition.isEquality else { return batch.presentValues(name, as: type) }
-    if type == .instant {
+    if type.columnKind == .date {
       return batch.convert(batch.dates(index, skipsWords: true), to: type, index)
     }
     return isNative ? batch.values(name, as: type) : batch.text(index)
   }
 
   private func compare(_ left: Column, _ right: Column, _ batch: TableBatch) {
-    if left.type.isString, checksTextOrder, let first = batch.rows.misordered(left, right).first {
+    if left.type.isString, checksTextOrder {
       let index = batch.index(name)
-      batch.requireCells(index)
-      batch.visit([first]) { _ in
+      // Among numbers, "N/A" would be greater than all.
+      let words =
+        condition.number == nil ? [] : batch.find(.noDigit, in: index).filter { !left.isNull($0) }
+      let first = (batch.rows.misordered(left, right) + words).sorted().prefix(1)
+      if !first.isEmpty { batch.requireCells(index) }
+      batch.visit(first) { _ in
         throw batch.row.fault(
           index,
-          "is text that cannot be compared with \(condition.bytes.excerpt()) by its bytes; give the "
-            + "column a type, or to compare text, use --type '\(name)=text'", .input)
+          "is text that cannot be compared with \(condition.bytes.excerpt()) by its bytes; write both "
+            + "in one form, give the column a type, or to compare text, use --type '\(name)=text'",
+          .input)
       }
     }
     batch.rows.keep(passes, left, right)
@@ -89,7 +94,9 @@ struct RowFilter {
       if row[index].isPadded {
         try row.request.profile.requireComplete(row.fault(index, "may be a code").message)
       }
-      guard row[index].hasBareExponent, numbers.compare(constant.column, at: $0) == .equal else {
+      guard row[index].hasBareExponent, row.rules(index).profile.scale == 0,
+        numbers.compare(constant.column, at: $0) == .equal
+      else {
         return
       }
       throw row.fault(
@@ -120,8 +127,10 @@ struct RowFilter {
       if known.mayHaveNulls, passes.contains(.unknown) { return true }
       guard let stored = known.bounds else { return known.mayHaveValues }
       // Local times are out of order where a zone skips an hour.
-      let isLocal = stored.type.kind == .timestamp && !stored.type.isUTC && batch.zone != nil
-      if isLocal || type.isString && checksTextOrder && !beginsWithYear { return true }
+      let isLocal =
+        type.columnKind == .date && !stored.type.isUTC
+        && (!type.zone.isEmpty || stored.type.kind == .timestamp && batch.zone != nil)
+      if isLocal || type.isString && checksTextOrder { return true }
       let bounds = batch.rows.convert(stored, to: type, zone: batch.zone)
       var possible = bounds.compare(constant.column, at: 0)
         .union(bounds.compare(constant.column, at: 1))
@@ -129,11 +138,5 @@ struct RowFilter {
       return !batch.rows.takeIrregular().isEmpty
         || !possible.isDisjoint(with: passes.union(.unknown))
     }
-  }
-
-  /// ISO 8601 is in order as text, so no row need be read to check that.
-  private var beginsWithYear: Bool {
-    condition.bytes.prefix(while: \.isDigit).count == 4
-      && condition.bytes.dropFirst(4).first == .minus
   }
 }

@@ -39,9 +39,10 @@ internal import CCycladesColumns
     batch.rows.select()
     guard hasLimit else { return try work.emit(batch.rows, key: key, value: value) }
     try unsafe work.withPairs {
-      unsafe cyc_top_add(top, batch.rows.raw, key.raw, UInt32(groups.count), value.raw, &$0)
+      unsafe cyc_top_add(
+        top, batch.rows.raw, key.raw, UInt32(groups.count), value.raw, UInt32(work.split), &$0)
     }
-    try flush(isLast: unsafe cyc_top_bytes(top) > work.flushBytes)
+    try flush(isLast: work.mustDrain(unsafe cyc_top_bytes(top)))
   }
 
   func flush(isLast: Bool) throws {

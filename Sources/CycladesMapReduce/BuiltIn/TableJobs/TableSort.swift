@@ -50,6 +50,7 @@ extension TableSort: TableJob {
     } merge: { records, _, output in
       try first?.copy(records, to: writer, &output) ?? writer.copy(records, into: &output)
     }
+    task.ignoresOrder = limit != nil
     if limit != nil { task.groupLength = { group.length(in: $0) } }
     return task
   }
