@@ -247,9 +247,10 @@ SPECIALISED bool scan_bare_row(const uint8_t *text, uint32_t length, uint8_t sep
 
 SPECIALISED bool is_ordinary(const cyc_csv_table *table, const uint8_t *text, cyc_row row) {
   if (row.fields != table->field_count || row.lines > 1 || row.is_malformed) return false;
-  // 0xEF may begin a byte order mark.
+  const uint8_t separator = table->dialect.separator;
   uint32_t first = 0, quotes = text[0] == '"';
-  while (first < row.end && (text[first] <= ' ' || text[first] == table->dialect.separator)) first++;
+  while (first < row.end && (text[first] <= ' ' || text[first] == separator)) first++;
+  // 0xEF may begin a byte order mark.
   if (first == row.end || text[0] == 0xEF) return false;
   if (cyc_may_be_word(table->labels, text + quotes, table->ends[0] - 2 * quotes)) return false;
   return row.end != table->header_length || memcmp(text, table->header, row.end) != 0;

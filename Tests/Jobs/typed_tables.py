@@ -246,9 +246,17 @@ class Case:
             if key.family in DATES and self.chance(0.6):
                 unit = self.noise.choice(list(CALENDAR))
                 seconds = f"({key.name} - ({key.name} % {SECOND} + {SECOND}) % {SECOND}) // {SECOND}"
-                terms.append(f"strftime(timezone('{self.zone_of(key)}', to_timestamp({seconds})), '{CALENDAR[unit]}')")
+                local, earlier = (f"timezone('{self.zone_of(key)}', to_timestamp({seconds} - {n}))" for n in (0, 3600))
+                label = f"strftime({local}, '{CALENDAR[unit]}')"
+                terms.append(label)
+                if unit == "hour":
+                    # An instant in Parquet, and in text for the second of two equal hours.
+                    terms.append(f"({local} = {earlier})")
+                    start = f"to_timestamp(min({seconds} - 60 * minute({local}) - second({local})))"
+                    is_instant = "true" if self.output == "parquet" else terms[-1]
+                    label = f"if({is_instant}, strftime(timezone('UTC', {start}), '%Y-%m-%dT%H:%M:%S'), {label})"
                 names.append(f"{unit}({key.name})")
-                self.fields.append(Field("period", terms[-1], lambda text: parse("period", text)))
+                self.fields.append(Field("period", label, lambda text: parse("period", text)))
             else:
                 terms += group_terms(key)
                 names.append(key.name)

@@ -19,11 +19,14 @@ struct RowFilter {
     try table.checkSingle(entry..<entry + 2)
     self.condition = condition
     name = table.terms[entry][0].names[0]
-    operand = try condition.operand(for: name, other: table.terms[entry + 1].first?.names[0], table)
+    let other = table.terms[entry + 1].first?.names[0]
+    operand = try condition.operand(for: name, other: other, table)
     isGuessed = table.givenKind(of: name) == nil
+    let native = table.nativeType(of: name)
+    let areStored = native != nil && other.flatMap { table.nativeType(of: $0) } != nil
     checksTextOrder =
       !condition.isEquality && condition.quote ?? "`" == "`" && table.types[name] == nil
-    let native = table.nativeType(of: name)
+      && !areStored
     guard case .constant(_, let type) = operand else {
       passes = condition.passes
       isNative = native != nil
