@@ -27,15 +27,20 @@ final class MapOutput {
   private var file: SpillFile?
   private var runs = 0
 
+  /// One of the sizes in which a pool has blocks.
+  static let smallBlock = 64 << 10
   /// Padding after a block's records: 16 bytes for readers, plus alignment of the frame to 8 bytes.
   private static let tail = 16 + 7
   private static let headerSize = MemoryLayout<cyc_shuffle_header>.size
 
   /// With a `file`, all blocks go to it. Otherwise they stay in memory while there is room.
-  init(_ name: MapAttempt, partitions: Int, memory: TaskMemory, file: SpillFile? = nil) {
+  init(
+    _ name: MapAttempt, partitions: Int, memory: TaskMemory, file: SpillFile? = nil,
+    blockLimit: Int = .max
+  ) {
     self.name = name
     store = memory.store
-    blockSize = memory.share.blockSize
+    blockSize = min(blockLimit, memory.share.blockSize)
     self.file = file
     partitionCount = partitions
     blocks = Array(repeating: [], count: partitions)

@@ -17,7 +17,10 @@ final class MapTask {
   ) throws {
     let task = try code.makeTask(setup.naming(name))
     ignoresOrder = code.ignoresOrder || task.ignoresOrder
-    output = MapOutput(name, partitions: setup.partitions, memory: memory)
+    // Tables give many short runs, and a merge holds a block of each.
+    output = MapOutput(
+      name, partitions: setup.partitions, memory: memory,
+      blockLimit: code.tables == nil ? .max : MapOutput.smallBlock)
     let partitioner = Partitioner(
       count: setup.partitions, boundaries: setup.boundaries,
       choose: store.map { MapTask.shardChooser($0, code, memory.keyText) } ?? task.choose)

@@ -96,7 +96,11 @@ final class ReduceTask {
       case .folding(let table):
         for block in run { try fold(Block(verifying: block.frame(in: memory.pool)), into: table) }
       case .merging:
-        let taken = run.contains(where: \.isSpilled) ? memory.share.blockSize : 0
+        let largest = run.lazy.filter(\.isSpilled).map(\.byteCount).max()
+        let taken =
+          largest.map {
+            min($0 <= MapOutput.smallBlock ? MapOutput.smallBlock : .max, memory.share.blockSize)
+          } ?? 0
         runs.append(Run(blocks: run, heldBytes: taken))
         heldBytes += taken
         if heldBytes > memory.share.pieceBytes { try mergeRuns() }

@@ -54,8 +54,8 @@ struct JobFlags: ParsableArguments, JobOptionValues {
   @Option(
     help: ArgumentHelp(
       """
-      The number of output partitions. (default: one per 64 MiB of input, at least 4; one for \
-      a small table)
+      The number of output partitions. (default: one per 64 MiB of input or 32 MiB of \
+      Parquet, at least 4; one for a small table)
       """, valueName: "count"))
   var partitions: Int?
 
@@ -88,7 +88,9 @@ struct JobFlags: ParsableArguments, JobOptionValues {
       """, valueName: "size"))
   var memory = JobOptionDefaults.memory
 
-  @Option(help: ArgumentHelp("The input size of one map task.", valueName: "MiB"))
+  @Option(
+    help: ArgumentHelp(
+      "The input size of one map task. Parquet halves the default.", valueName: "MiB"))
   var split = JobOptionDefaults.split
 
   @Flag(help: "Compress shuffle traffic between workers, for slow networks.")
