@@ -72,13 +72,12 @@ struct NodeSeeds {
     }
     let clock = ContinuousClock()
     let start = clock.now
-    let tally = try runAll(options)
+    let tally = try runAll(options) { seed, failure in
+      Terminal().line("seed \(seed): FAILED, \(failure.description.prefix { $0 != "\n" })")
+    }
     let elapsed = (clock.now - start) / .seconds(1)
     let failures = tally.failures.sorted { $0.seed < $1.seed }
     for report in failures.prefix(5) { print(report) }
-    for report in failures.dropFirst(5) {
-      print("seed \(report.seed): FAILED, \(report.failure!.description.prefix { $0 != "\n" })")
-    }
     print(
       "\(count) seeds of whole nodes, \(tally.failures.count) failed, \(tally.undecided) histories "
         + "undecided; \(tally.acknowledged) operations acknowledged, \(tally.crashes) crashes, "
@@ -133,7 +132,10 @@ struct NodeSeeds {
     if isAnyMissed { throw ExitCode.failure }
   }
 
-  private func runAll(_ options: NodeSimulation.Options) throws -> Tally {
+  private func runAll(
+    _ options: NodeSimulation.Options,
+    onFailure: @Sendable (UInt64, SimulationFailure) -> Void = { _, _ in }
+  ) throws -> Tally {
     let next = Atomic(first)
     let tally = Mutex(Tally())
     let problem = Mutex<(any Error)?>(nil)
@@ -147,6 +149,7 @@ struct NodeSeeds {
         do {
           let report = try NodeSimulation(seed: seed, options: options).run()
           tally.withLock { $0.add(report) }
+          if let failure = report.failure { onFailure(seed, failure) }
         } catch {
           problem.withLock { $0 = error }
         }

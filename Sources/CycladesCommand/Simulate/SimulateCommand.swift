@@ -286,6 +286,9 @@ struct SimulateCommand: ParsableCommand {
         guard seed < end else { return }
         let report = Simulation(seed: seed, options: options).run()
         tally.withLock { $0.add(report) }
+        if let failure = report.failure {
+          Terminal().line("seed \(seed): FAILED, \(failure.description.prefix { $0 != "\n" })")
+        }
       }
     }
     return tally.withLock { $0 }

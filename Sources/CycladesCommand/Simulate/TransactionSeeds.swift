@@ -1,6 +1,7 @@
 import ArgumentParser
 import CycladesSimulator
 import CycladesStore
+import CycladesTools
 import Dispatch
 import Synchronization
 
@@ -10,22 +11,21 @@ struct TransactionSeeds {
   let jobs: Int
 
   func run() throws {
-    let tally = Mutex((failures: [(seed: UInt64, message: String)](), executedCount: 0))
+    let tally = Mutex((failedCount: 0, executedCount: 0))
     DispatchQueue.concurrentPerform(iterations: jobs) { job in
       for seed in seeds where seed % UInt64(jobs) == job {
         let (failure, executedCount) = TransactionSimulation.run(seed: seed)
         tally.withLock {
           $0.executedCount += executedCount
-          if let failure { $0.failures.append((seed, failure)) }
+          guard let failure else { return }
+          $0.failedCount += 1
+          Terminal().line("seed \(seed): FAILED, \(failure)")
         }
       }
     }
-    let (failures, executedCount) = tally.withLock { $0 }
-    for (seed, message) in failures.sorted(by: <).prefix(5) {
-      print("seed \(seed): FAILED, \(message)")
-    }
-    print("\(seeds.count) seeds, \(failures.count) failed; \(executedCount) transactions executed")
-    if !failures.isEmpty { throw ExitCode.failure }
+    let (failedCount, executedCount) = tally.withLock { $0 }
+    print("\(seeds.count) seeds, \(failedCount) failed; \(executedCount) transactions executed")
+    if failedCount > 0 { throw ExitCode.failure }
   }
 
   func findBugs() throws {
