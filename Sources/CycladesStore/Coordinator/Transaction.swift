@@ -28,6 +28,10 @@ final class Transaction {
   /// Bounds the wait of a pipeline that holds locks, which also ends any deadlock.
   private static let repeatsMax = 3
 
+  /// The lock timeout of a merge whose decision is uploaded in pieces, in milliseconds.
+  private static let uploadLockTimeout = 5000
+  private static let claimInterval = Duration.milliseconds(250)
+
   /// One attempt.
   private final class Round {
     let plan: TransactionPlan
@@ -37,6 +41,7 @@ final class Transaction {
     var failure: Outcome?
     /// How often steps were repeated after a conflict.
     var repeatCount = 0
+    var isDeciding = false
 
     init(_ plan: TransactionPlan, _ attempt: Attempt) {
       (self.plan, self.attempt) = (plan, attempt)
@@ -171,6 +176,12 @@ final class Transaction {
 
     }
     if let obstacle { return retry(round, after: obstacle) }
+    if program.reassignment != nil, coordinator.needsUpload(loanBytes),
+      lockTimeout < Self.uploadLockTimeout
+    {
+      lockTimeout = Self.uploadLockTimeout
+      return retry(round, after: .conflict)
+    }
     guard let whileLocked else { return decide(round) }
     whileLocked { [self] in decide(round) }
   }
@@ -223,13 +234,26 @@ final class Transaction {
       if let result { conclude(round, result) }
       self.late?(result?.status == .ok ? reply(round, result!) : [])
     }
+    round.isDeciding = true
+    if lockTimeout >= Self.uploadLockTimeout, program.reassignment != nil { keepHomeClaimed(round) }
     coordinator.send(.decide, decide, to: plan.home, late: late) { [self] outcome, result in
+      round.isDeciding = false
       guard let result else {
         if outcome != .unknown { release(round, keepingClaims: false) }
         return finish(.failed(outcome))
       }
       decided(round, result)
     }
+  }
+
+  /// A merge needs a moment at which its home has no locks, and an upload may outlast a claim. A
+  /// decision that has already expired only renews the claim.
+  private func keepHomeClaimed(_ round: Round) {
+    guard round.isDeciding else { return }
+    coordinator.send(
+      .decide, Decide(attempt: round.attempt, share: round.plan.parts[0].share, validUntil: 0),
+      to: round.plan.home)
+    coordinator.host?.schedule(after: Self.claimInterval) { [self] in keepHomeClaimed(round) }
   }
 
   private func decided(_ round: Round, _ result: StepResult) {
