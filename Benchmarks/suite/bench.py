@@ -35,7 +35,7 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     ),
     "scaling": (
         scaling_part.measure,
-        "A projection: with a machine for each node, the busiest node's CPU time limits a cluster. 16 clients per node.",
+        "A projection: with a machine for each node, the busiest node's CPU time limits a cluster.",
     ),
     "latency": (store_parts.latency, "A fixed offered load on 50 connections, timed from when each command was due."),
     "memory": (store_parts.memory, "Growth of a new process' resident memory, for a million items."),
@@ -103,6 +103,7 @@ def parse_arguments() -> argparse.Namespace:
         default=".build/bench",
         help="the folder for the results; the servers use its disk (%(default)s)",
     )
+    parser.add_argument("--machine", default="unnamed", metavar="NAME", help="names this machine in the results")
     parser.add_argument("--json", action="store_true", help="print JSON instead of tables")
     parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
     parser.add_argument("--ladder", type=Path, default=".build/benchmarks/release/ladder", help="(%(default)s)")
@@ -110,12 +111,13 @@ def parse_arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def context(setup: Setup) -> dict[str, str]:
+def context(setup: Setup, machine: str) -> dict[str, str]:
     models = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text()) or [platform.machine()]
     commit = subprocess.getoutput("git describe --always --dirty 2>/dev/null")
     return {
         "date": time.strftime("%Y-%m-%d %H:%M"),
         "commit": commit or "unknown",
+        "machine": machine,
         "processor": f"{len(os.sched_getaffinity(0))} × {models[0]}",
         "peer": Peer(setup.peer).name,
         "turns": f"{setup.rounds} × {setup.turn_seconds} s",
@@ -141,7 +143,7 @@ def measure(options: argparse.Namespace) -> Run:
             options.ladder.resolve(),
             {name: RUNGS[name].resized(options.keys, options.callers) for names in options.rungs for name in names},
         )
-        run, started, parts = Run(context(setup), [], []), time.monotonic(), distinct(options.only)
+        run, started, parts = Run(context(setup, options.machine), [], []), time.monotonic(), distinct(options.only)
         if ladder_part.PART in parts:
             run.context["ladder"] = f"{options.callers} callers, {options.keys} keys"
         for index, part in enumerate(parts, 1):

@@ -15,6 +15,8 @@ RATIO = "throughput ratio"
 PROJECTED = "projected commands per second"
 HIGHER_IS_BETTER = (RATE, RATIO, PROJECTED)
 CPU = "CPU µs per operation"
+# A load generator that is busier than this share of a core limits the rate, whatever the server does.
+GENERATOR_BOUND = 0.9
 SECONDS = "seconds"
 BYTES = "bytes per item"
 PERCENTILES = ("p50 µs", "p99 µs", "p99.9 µs")
@@ -32,6 +34,12 @@ class Figure:
     process: str = ""
     low: float | None = None
     high: float | None = None
+    # The share of a core that the load generator took; for a ratio, the higher of its two.
+    generator_load: float | None = None
+
+    @property
+    def is_generator_bound(self) -> bool:
+        return (self.generator_load or 0) >= GENERATOR_BOUND
 
     @property
     def name(self) -> str:

@@ -54,7 +54,9 @@ def plot(figures: list[Figure], title: str) -> str:
             if len(parts) == 1 and parts[0].low and parts[0].high:
                 end = parts[0].high
                 axes.hlines(position, parts[0].low, end, color="#222222", linewidth=0.6)
-            axes.text(end, position, " " + " + ".join(number(part.value) for part in parts), va="center", size=7.5)
+            label = " + ".join(number(part.value) for part in parts)
+            mark = " (bound by client)" if parts[0].is_generator_bound else ""
+            axes.text(end, position, f" {label}{mark}", va="center", size=7.5)
             position += 1
         position += 0.7
     if figures[0].metric == RATIO:

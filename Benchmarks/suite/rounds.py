@@ -5,7 +5,7 @@ import statistics
 import subprocess
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from figures import CPU, RATE, RATIO, Figure
@@ -58,6 +58,12 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)
 
 
+def children_cpu_seconds() -> float:
+    """The CPU time of the child processes that have ended, which are the load generators."""
+    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return children.ru_utime + children.ru_stime
+
+
 def settle(pids: Collection[int], interval: float = 0.03) -> None:
     """Waits for background work, such as a snapshot, which would otherwise slow the next turn."""
     for _ in range(1000):
@@ -69,9 +75,8 @@ def settle(pids: Collection[int], interval: float = 0.03) -> None:
 
 def _turn(contender: Contender, count: int) -> tuple[float, dict[str, float]]:
     def clocks() -> dict[str, float]:
-        children = resource.getrusage(resource.RUSAGE_CHILDREN)
         servers = {role: cpu_seconds(pid) for role, pid in contender.pids.items()}
-        return servers | {"client": children.ru_utime + children.ru_stime}
+        return servers | {"client": children_cpu_seconds()}
 
     before = clocks()
     rate = contender.generate(count)
@@ -93,10 +98,13 @@ def compare(setup: Setup, part: str, workload: str, contenders: Sequence[Contend
         for contender in contenders if index % 2 == 0 else reversed(contenders):
             turns[contender.name].append(_turn(contender, count))
     figures = []
+    busy = {name: statistics.median(rate * cpu["client"] / 1e6 for rate, cpu in own) for name, own in turns.items()}
     for name, own in turns.items():
-        figures.append(summary(part, workload, name, RATE, [rate for rate, _ in own]))
+        rates = summary(part, workload, name, RATE, [rate for rate, _ in own])
+        figures.append(replace(rates, generator_load=busy[name]))
         figures += [summary(part, workload, name, CPU, [cpu[role] for _, cpu in own], role) for role in own[0][1]]
         if name != contenders[0].name:
             ratios = [ours[0] / theirs[0] for ours, theirs in zip(own, turns[contenders[0].name], strict=True)]
-            figures.append(summary(part, workload, name, RATIO, ratios))
+            load = max(busy[name], busy[contenders[0].name])
+            figures.append(replace(summary(part, workload, name, RATIO, ratios), generator_load=load))
     return figures

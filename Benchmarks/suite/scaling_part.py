@@ -8,13 +8,13 @@ import re
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from figures import PROJECTED, Figure, Target
 from loads import KEY, LOADS, Load
-from rounds import Setup, cpu_seconds, output_of, settle, summary
+from rounds import Setup, children_cpu_seconds, cpu_seconds, output_of, settle, summary
 from servers import Failure, free_ports, note
 from stores import Cluster, Peer, running
 
@@ -29,10 +29,28 @@ WORK = {
     "mset": 6_000,
     "script-pipelined": 20_000,
 }
-CLIENTS, KEYS, SLOTS = 16, 1_000_000, 16384
+SLOTS = 16384
+GENERATORS = "CPU µs per command, load generators"
 BUSIEST, TOTAL = "CPU µs per command, busiest node", "CPU µs per command, all nodes"
 MESSAGES, ENTRIES, SYNCS = (f"{name} per 1,000 commands" for name in ("TCP segments between nodes", "log entries", "syncs"))
 PLAIN, ROUTED = "Cyclades, plain ports", "Cyclades, cluster ports"
+
+
+@dataclass(frozen=True)
+class Scenario:
+    # Follows the name of each workload.
+    suffix: str
+    # By the number of nodes.
+    shards: dict[int, int]
+    clients_per_node: int = 16
+    keys: int = 1_000_000
+
+
+USUAL = Scenario("", SHARD_COUNTS)
+# These run only through plain ports, where commands become transactions across shards.
+MANY_SHARDS = Scenario(", up to 16 shards", {3: 1, 12: 16})
+MANY_CLIENTS = Scenario(", 128 clients each", {3: 1, 12: 4}, clients_per_node=128)
+HOT_KEYS = Scenario(", 100 keys", {3: 1, 12: 4}, keys=100)
 
 
 def segments(first_port: int, count: int) -> int:
@@ -42,8 +60,9 @@ def segments(first_port: int, count: int) -> int:
 
 
 class OwnCluster(Cluster):
-    def __init__(self, program: Path, nodes: int) -> None:
-        super().__init__(program, f"{nodes} nodes", size=(nodes, SHARD_COUNTS[nodes]))
+    def __init__(self, program: Path, nodes: int, scenario: Scenario = USUAL) -> None:
+        super().__init__(program, f"{nodes} nodes", size=(nodes, scenario.shards[nodes]))
+        self.scenario = scenario
 
     def _statuses(self) -> list[dict[str, Any]]:
         return [json.loads(self.ask("CYCLADES", "STATUS", process=index)) for index in range(self._nodes)]
@@ -72,6 +91,7 @@ class PeerCluster(Peer):
     def __init__(self, program: str, nodes: int) -> None:
         super().__init__(program)
         self.name += " Cluster"
+        self.scenario = USUAL
         self._nodes, self._shards = nodes, nodes // 3
 
     def commands(self) -> list[list[object]]:
@@ -119,11 +139,13 @@ def _tagged(words: tuple[str, ...], shard: int, shards: int) -> tuple[str, ...]:
 def generators(cluster: OwnCluster | PeerCluster, load: Load, is_plain: bool) -> list[tuple[int, Load]]:
     """The load of each port. Cluster clients go to the leaders, with keys of their shards."""
     nodes = len(cluster.processes)
+    clients = cluster.scenario.clients_per_node
+    keys = cluster.scenario.keys
     if is_plain:
-        return [(cluster.port + index, replace(load, clients=CLIENTS, keys=KEYS)) for index in range(nodes)]
+        return [(cluster.port + index, replace(load, clients=clients, keys=keys)) for index in range(nodes)]
     ports = cluster.shard_ports()
     count = len(ports)
-    load = replace(load, clients=CLIENTS * nodes // count, keys=KEYS // count)
+    load = replace(load, clients=clients * nodes // count, keys=keys // count)
     return [
         (port, replace(load, command=_tagged(load.command, shard, count), filler=_tagged(load.filler, shard, count)))
         for shard, port in enumerate(ports)
@@ -135,12 +157,15 @@ def turn(cluster: OwnCluster | PeerCluster, loads: list[tuple[int, Load]], work:
     in_flight = loads[0][1].clients * loads[0][1].pipeline
     each = in_flight * max(4, round(work * len(pids) / len(loads) / in_flight))
     counters, clocks = cluster.counters(), list(map(cpu_seconds, pids))
+    generator_seconds = -children_cpu_seconds()
     with ThreadPoolExecutor(len(loads)) as pool:
         list(pool.map(lambda pair: pair[1].run(pair[0], each), loads))
+    generator_seconds += children_cpu_seconds()
     settle(pids)
     count = each * len(loads)
     times = [(cpu_seconds(pid) - before) / count * 1e6 for pid, before in zip(pids, clocks, strict=True)]
     rates = {metric: (value - counters[metric]) / count * 1000 for metric, value in cluster.counters().items()}
+    rates[GENERATORS] = generator_seconds / count * 1e6
     return {PROJECTED: 1e6 / max(times), BUSIEST: max(times), TOTAL: sum(times)} | rates
 
 
@@ -161,7 +186,7 @@ def _measure(setup: Setup, system: str, clusters: list[OwnCluster | PeerCluster]
     figures, is_filled = [], False
     # The script needs keys without a string, and reads need keys with one.
     for name in sorted(names, key=lambda name: "script" not in name):
-        note(f"  {system}: {LOADS[name].title}")
+        note(f"  {system}: {LOADS[name].title}{clusters[0].scenario.suffix}")
         if "script" not in name and not is_filled:
             is_filled = True
             for cluster in clusters:
@@ -173,20 +198,22 @@ def _measure(setup: Setup, system: str, clusters: list[OwnCluster | PeerCluster]
             for cluster, own in zip(clusters, turns, strict=True):
                 own.append(_steady_turn(cluster, LOADS[name], system == PLAIN, WORK[name] * setup.turn_seconds))
         for cluster, own in zip(clusters, turns, strict=True):
-            workload = _workload(name, len(cluster.processes))
+            workload = _workload(name, len(cluster.processes), cluster.scenario)
             figures += [summary("scaling", workload, system, metric, [one[metric] for one in own[1:]]) for metric in own[0]]
     return figures
 
 
-def _workload(name: str, nodes: int) -> str:
-    return f"{LOADS[name].title}; {nodes} nodes"
+def _workload(name: str, nodes: int, scenario: Scenario) -> str:
+    return f"{LOADS[name].title}; {nodes} nodes{scenario.suffix}"
 
 
 def measure(setup: Setup) -> list[Figure]:
     names, figures = [name for name in WORK if name in setup.loads], []
-    for system in (PLAIN, ROUTED, None) if names else ():
+    runs = [*((PLAIN, one) for one in (USUAL, MANY_SHARDS, MANY_CLIENTS, HOT_KEYS)), (ROUTED, USUAL), ("", USUAL)]
+    for system, scenario in runs if names else ():
         clusters: list[OwnCluster | PeerCluster] = [
-            OwnCluster(setup.cyclades, nodes) if system else PeerCluster(setup.peer, nodes) for nodes in SHARD_COUNTS
+            OwnCluster(setup.cyclades, nodes, scenario) if system else PeerCluster(setup.peer, nodes)
+            for nodes in scenario.shards
         ]
         with running(setup.scratch, *clusters):
             figures += _measure(setup, system or clusters[0].name, clusters, names)
@@ -195,11 +222,19 @@ def measure(setup: Setup) -> list[Figure]:
 
 def targets(figures: list[Figure]) -> list[Target]:
     rates = {f.workload: f.value for f in figures if (f.part, f.system, f.metric) == ("scaling", PLAIN, PROJECTED)}
-    if len(rates) < len(WORK) * len(SHARD_COUNTS):
+    if any(_workload(name, 3, USUAL) not in rates for name in WORK):
         return []
-    six, twelve = ([rates[_workload(name, nodes)] / rates[_workload(name, 3)] for name in WORK] for nodes in (6, 12))
+
+    def gains(scenario: Scenario, nodes: int = 12) -> list[float]:
+        return [rates[_workload(name, nodes, scenario)] / rates[_workload(name, 3, scenario)] for name in WORK]
+
+    six = gains(USUAL, 6)
+    twelve = gains(USUAL)
     return [
         Target("projected gain over 3 nodes, at 6: geometric mean", statistics.geometric_mean(six), 1.2),
         Target("projected gain over 3 nodes, at 12: geometric mean", statistics.geometric_mean(twelve), 1.7),
         Target("projected gain over 3 nodes, at 12: lowest", min(twelve), 0.9),
+        Target("projected gain at 12, 16 shards: geometric mean", statistics.geometric_mean(gains(MANY_SHARDS)), 1.25),
+        Target("projected gain at 12, 128 clients each: geometric mean", statistics.geometric_mean(gains(MANY_CLIENTS)), 1.7),
+        Target("projected gain at 12, 128 clients each: lowest", min(gains(MANY_CLIENTS)), 1.0),
     ]

@@ -10,6 +10,13 @@ def by_metric(run: Run, part: str) -> dict[str, list[Figure]]:
     return {metric: [f for f in own if f.metric == metric] for metric in distinct(f.metric for f in own)}
 
 
+def _cell(figure: Figure) -> str:
+    if figure.generator_load is None:
+        return number(figure.value)
+    mark = "bound by " if figure.is_generator_bound else ""
+    return f"{number(figure.value)} ({mark}client {figure.generator_load:.0%})"
+
+
 def of_figures(figures: list[Figure]) -> Table:
     """Workloads by systems. A cell of CPU times lists the system's processes."""
     systems = distinct(figure.system for figure in figures)
@@ -18,7 +25,7 @@ def of_figures(figures: list[Figure]) -> Table:
         table.append(["", *(" / ".join(distinct(f.process for f in figures if f.system == s)) for s in systems)])
     for workload in distinct(figure.workload for figure in figures):
         row = [figure for figure in figures if figure.workload == workload]
-        table.append([workload, *(" / ".join(number(f.value) for f in row if f.system == s) for s in systems)])
+        table.append([workload, *(" / ".join(_cell(f) for f in row if f.system == s) for s in systems)])
     return table
 
 
