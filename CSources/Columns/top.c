@@ -3,7 +3,7 @@
 #include "lookup.h"
 
 typedef struct {
-  uint32_t split, arrival; // of equal rows, the first wins
+  uint32_t arrival; // of equal rows, the first wins
   uint32_t order_length, value_length;
   uint8_t bytes[]; // the order after its prefix, and the value
 } kept_row;
@@ -25,11 +25,16 @@ typedef struct __attribute__((may_alias)) {
   };
 } heap;
 
+typedef struct {
+  uint32_t arrival, split;
+} split_start;
+
 struct cyc_top {
   lookup groups;
   cyc_arena *arena;
   uint64_t limit;
-  uint32_t split, arrivals;
+  uint32_t arrivals;
+  cyc_bytes splits; // of split_start, in ascending order
   cyc_bytes key;
   size_t emitted_groups, emitted_rows;
 };
@@ -47,6 +52,7 @@ void cyc_top_destroy(cyc_top *top) {
   cyc_lookup_close(&top->groups);
   cyc_arena_destroy(top->arena);
   cyc_bytes_free(&top->key);
+  cyc_bytes_free(&top->splits);
   free(top);
 }
 
@@ -70,9 +76,7 @@ INLINE int compare_tail(const uint8_t *bytes, uint32_t order_length, const kept_
 INLINE bool is_worse(item a, item b) {
   if (a.prefix != b.prefix) return a.prefix > b.prefix;
   int order = compare_tail(a.row->bytes, a.row->order_length, b.row);
-  if (order != 0) return order > 0;
-  if (a.row->split != b.row->split) return a.row->split > b.row->split;
-  return a.row->arrival > b.row->arrival;
+  return order != 0 ? order > 0 : a.row->arrival > b.row->arrival;
 }
 
 INLINE bool admits(const cyc_top *top, heap *h, cyc_shuffle_key order) {
@@ -113,7 +117,7 @@ static void keep(cyc_top *top, heap *h, cyc_shuffle_key order, cyc_shuffle_key v
   if (row == NULL || row_size(row->order_length, row->value_length) < size) {
     row = cyc_arena_take(top->arena, size);
   }
-  *row = (kept_row){top->split, top->arrivals++, order.length, value.length};
+  *row = (kept_row){top->arrivals++, order.length, value.length};
   memcpy(mempcpy(row->bytes, order.bytes + 8, tail(order.length)), value.bytes, value.length);
   item next = {key_prefix(order.bytes, order.length), row};
   if (is_full) replace_top(items_of(h), h->count, next);
@@ -121,9 +125,19 @@ static void keep(cyc_top *top, heap *h, cyc_shuffle_key order, cyc_shuffle_key v
   h->worst = items_of(h)[0].prefix;
 }
 
+static uint32_t split_of(const cyc_top *top, uint32_t arrival) {
+  const split_start *last = (const split_start *)top->splits.bytes;
+  for (size_t count = top->splits.length / sizeof *last; count > 1; count -= count / 2) {
+    if (last[count / 2].arrival <= arrival) last += count / 2;
+  }
+  return last->split;
+}
+
 void cyc_top_add(cyc_top *top, cyc_batch *batch, cyc_fields key, uint32_t group_fields,
   cyc_fields value, uint32_t split, cyc_pairs *pairs) {
-  top->split = split;
+  if (top->splits.length == 0 || split_of(top, top->arrivals) != split) {
+    cyc_bytes_append(&top->splits, &(split_start){top->arrivals, split}, sizeof(split_start));
+  }
   const uint32_t total = batch->selected_count;
   const cyc_fields group = {key.all, group_fields};
   const cyc_fields order = {key.all + group_fields, key.count - group_fields};
@@ -164,7 +178,8 @@ static void emit_row(cyc_top *top, cyc_shuffle_record group, item one, cyc_pairs
   uint8_t *key = reserve(&top->key, group.key_length + length);
   uint8_t *order = copy(key, group.key, group.key_length);
   copy(put_big_endian(order, one.prefix, 8), one.row->bytes, tail(length));
-  emit(pairs, (cyc_shuffle_key){key, (uint32_t)(put_exact(order + length, one.row->split) - key)},
+  uint8_t *end = put_exact(order + length, split_of(top, one.row->arrival));
+  emit(pairs, (cyc_shuffle_key){key, (uint32_t)(end - key)},
     (cyc_shuffle_key){one.row->bytes + tail(length), one.row->value_length});
 }
 
@@ -182,6 +197,6 @@ bool cyc_top_emit(cyc_top *top, cyc_pairs *pairs) {
   }
   cyc_lookup_reset(&top->groups);
   cyc_arena_reset(top->arena);
-  top->emitted_groups = top->arrivals = 0;
+  top->emitted_groups = top->splits.length = top->arrivals = 0;
   return false;
 }
