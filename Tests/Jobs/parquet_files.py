@@ -176,7 +176,7 @@ class ParquetTest(JobTest):
         self.refuses(
             self.save("in", {"d": pa.array([2**30], pa.date32())}),
             "groupby --min d",
-            '"d"',
+            '"min_d"',
             "9999",
         )
         self.save("two/a", {"v": range(100_000)})
