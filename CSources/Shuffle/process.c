@@ -1,12 +1,13 @@
 // Worker processes: how they are started, and what ties them to their parent.
 //
-//   parent   fork ──────────────────── read error pipe ── end of file: it runs; errno: it does not
+//   parent   vfork ─────────────────── read error pipe ── end of file: it runs; errno: it does not
 //   child        └─ die with parent ── own group ── stdio ── signals ── exec (closes the pipe)
 //
 // Not posix_spawn: it cannot ask for the parent's death signal, and a worker that asks by itself
 // after exec may have been stopped before, and would then stay stopped for ever when its parent is
 // killed. The request survives exec. Between fork and exec the child makes system calls only, since
-// other threads of the parent may have held any lock.
+// other threads of the parent may have held any lock. Not fork either: copying the page tables, and
+// then every page that the parent writes, would be much of a driver's work.
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -16,7 +17,7 @@
 
 #include "CCycladesShuffle.h"
 
-static void become_worker(
+_Noreturn static void become_worker(
   pid_t parent, int errors, const char *program, char *const *arguments, char *const *environment,
   const int *streams) {
   // Asked first, and checked: the parent may have died before.
@@ -47,9 +48,14 @@ int cyc_process_start(
   int32_t *process) {
   int errors[2], number = 0;
   if (pipe2(errors, O_CLOEXEC) != 0) return -errno;
-  pid_t parent = getpid(), child = fork();
+  // No handler may run in the child while it shares this memory.
+  sigset_t all, before;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &before);
+  pid_t parent = getpid(), child = vfork();
   if (child == 0) become_worker(parent, errors[1], program, arguments, environment, streams);
   int failure = child < 0 ? errno : 0;
+  pthread_sigmask(SIG_SETMASK, &before, NULL);
   close(errors[1]);
   if (child > 0) {
     ssize_t count;

@@ -20,6 +20,8 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
   private lazy var runner = CoordinatorRunner(
     // Pushing gains nothing on one machine, where there is no network to keep busy.
     spec, counters: job.code.counters, trace: trace, pushes: false, in: self)
+  private lazy var welcome = Welcome(spec, worker: WorkerID(rawValue: 0), token: token)
+    .sharedPayload
   private var children: [pid_t: Child] = [:]
   private var members: [ConnectionID: Member] = [:]
   private var nextWorker = 0
@@ -243,7 +245,7 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
     failedStarts = 0
     members[connection] = Member(id: id, process: child.process)
     var frame = Frame(.welcome, job: job.id)
-    frame.payload = Welcome(spec, worker: id, token: token).payload
+    frame.payload = Welcome.payload(for: id, shared: welcome)
     reactor.send(connection, frame)
     runner.join(id, at: .loopback(port: hello.port))
   }

@@ -66,9 +66,17 @@ struct Welcome {
     driver = try reader.readList { try DriverAddress(&$0) }.first
   }
 
-  var payload: [UInt8] {
+  var payload: [UInt8] { Self.payload(for: worker, shared: sharedPayload) }
+
+  static func payload(for worker: WorkerID, shared: [UInt8]) -> [UInt8] {
     var writer = PayloadWriter()
     writer.put(worker.rawValue)
+    return writer.bytes + shared
+  }
+
+  /// The part that is the same for all workers.
+  var sharedPayload: [UInt8] {
+    var writer = PayloadWriter()
     writer.put(token)
     setup.write(&writer)
     writer.put(mapCount)
