@@ -22,13 +22,10 @@ bool cyc_lookup_packed(lookup *l, packed keys, uint32_t total, uint64_t **entrie
     const uint8_t *const *starts = keys.starts + from;
     const uint32_t *lengths = keys.lengths + from;
     const uint32_t count = total - from < CYC_SHUFFLE_BATCH ? total - from : CYC_SHUFFLE_BATCH;
-    for (uint32_t i = 0; l->absent && i < count; i++) {
-      uint64_t *entry = cyc_shuffle_table_find(l->table, starts[i], lengths[i]);
-      entries[from + i] = entry ? entry : l->absent;
-    }
     uint64_t fresh;
-    if (l->absent == NULL
-      && cyc_shuffle_table_locate(l->table, starts, lengths, count, entries + from, &fresh) != 0) {
+    if (l->absent != NULL) {
+      cyc_shuffle_table_find(l->table, starts, lengths, count, entries + from, l->absent);
+    } else if (cyc_shuffle_table_locate(l->table, starts, lengths, count, entries + from, &fresh)) {
       return false;
     }
   }

@@ -19,6 +19,7 @@ struct cyc_shuffle_log {
   size_t count;
   size_t used; // bytes of `records`
   uint32_t value_bytes;
+  key_head *starts; // of the partitions
 };
 
 cyc_shuffle_log *cyc_shuffle_log_create(uint32_t value_bytes, size_t limit) {
@@ -43,6 +44,7 @@ void cyc_shuffle_log_destroy(cyc_shuffle_log *log) {
   cyc_shuffle_region_close(&log->records);
   cyc_shuffle_region_close(&log->refs);
   cyc_shuffle_region_close(&log->arranged);
+  free(log->starts);
   free(log);
 }
 
@@ -84,8 +86,12 @@ static inline __attribute__((always_inline)) int append(
   size_t refs_bytes = (log->count + count) * sizeof(cyc_shuffle_ref);
   if (error == 0) error = cyc_shuffle_region_ensure(&log->refs, refs_bytes);
   if (error != 0) return error;
+  if (log->count == 0 && count > 0) {
+    free(log->starts);
+    log->starts = cyc_shuffle_partition_starts(how);
+  }
   uint32_t partitions[CYC_SHUFFLE_BATCH];
-  cyc_shuffle_partition_batch(how, keys, lengths, count, partitions);
+  cyc_shuffle_partition_batch(how, log->starts, keys, lengths, count, partitions);
   cyc_shuffle_ref *refs = (cyc_shuffle_ref *)log->refs.bytes + log->count;
   uint8_t *at = log->records.bytes + log->used;
   for (uint32_t i = 0; i < count; i++) {

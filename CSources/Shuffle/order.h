@@ -72,10 +72,12 @@ static inline uint64_t mask_if(int condition) {
   return mask;
 }
 
-// `cyc_shuffle_partition` for a batch of keys.
+// For ranges of keys, the head at which each partition starts. The caller frees them.
+key_head *cyc_shuffle_partition_starts(const cyc_shuffle_partitioner *how);
+// `cyc_shuffle_partition` for a batch of keys. `starts` may be NULL.
 void cyc_shuffle_partition_batch(
-  const cyc_shuffle_partitioner *how, const uint8_t *const *keys, const uint32_t *lengths,
-  uint32_t count, uint32_t *partitions);
+  const cyc_shuffle_partitioner *how, const key_head *starts, const uint8_t *const *keys,
+  const uint32_t *lengths, uint32_t count, uint32_t *partitions);
 
 // Unsigned LEB128, at most five bytes for 32 bits.
 static inline size_t varint_size(uint32_t value) {

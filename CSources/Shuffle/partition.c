@@ -3,6 +3,7 @@
 //   boundaries       b0      b1      b2          partitions - 1 keys, in order
 //   partitions    0  |   1   |   2   |   3       a key equal to a boundary lies behind it
 #include <assert.h>
+#include <stdlib.h>
 
 #include "hash.h"
 #include "order.h"
@@ -38,28 +39,46 @@ uint32_t cyc_shuffle_partition(
   return partition_of(tag_of(key, length, low, high), how->partitions);
 }
 
+key_head *cyc_shuffle_partition_starts(const cyc_shuffle_partitioner *how) {
+  if (how->choose != NULL || how->boundaries == NULL) return NULL;
+  key_head *starts = calloc(how->partitions, sizeof *starts);
+  for (uint32_t p = 1; starts != NULL && p < how->partitions; p++) {
+    starts[p] = head_without_slack(how->boundaries[p - 1].bytes, how->boundaries[p - 1].length);
+  }
+  return starts;
+}
+
 void cyc_shuffle_partition_batch(
-  const cyc_shuffle_partitioner *how, const uint8_t *const *keys, const uint32_t *lengths,
-  uint32_t count, uint32_t *partitions) {
+  const cyc_shuffle_partitioner *how, const key_head *starts, const uint8_t *const *keys,
+  const uint32_t *lengths, uint32_t count, uint32_t *partitions) {
   assert(count <= CYC_SHUFFLE_BATCH);
-  // Computing the boundaries' heads pays only if there are more keys than boundaries.
-  if (how->choose != NULL || how->boundaries == NULL || how->partitions > count) {
+  if (starts == NULL) {
     for (uint32_t i = 0; i < count; i++) {
       partitions[i] = cyc_shuffle_partition(how, keys[i], lengths[i]);
     }
     return;
   }
-  key_head starts[CYC_SHUFFLE_BATCH];
-  starts[0] = 0;
-  for (uint32_t p = 1; p < how->partitions; p++) {
-    starts[p] = head_without_slack(how->boundaries[p - 1].bytes, how->boundaries[p - 1].length);
-  }
-  for (uint32_t i = 0; i < count; i++) {
-    key_head head = head_of(keys[i], lengths[i]);
-    uint32_t p = 0;
-    for (uint32_t left = how->partitions; left > 1; left -= left / 2) {
-      p += left / 2 & (uint32_t)mask_if(starts[p + left / 2] <= head);
+  // Several binary searches take their steps together, so that their loads overlap.
+  enum { LANES = 4 };
+  for (uint32_t from = 0; from < count; from += LANES) {
+    key_head heads[LANES];
+    const key_head *found[LANES];
+#pragma GCC unroll 4
+    for (uint32_t lane = 0; lane < LANES; lane++) {
+      uint32_t i = from + lane < count ? from + lane : from;
+      heads[lane] = head_of(keys[i], lengths[i]);
+      found[lane] = starts;
     }
-    partitions[i] = is_long(head) && head == starts[p] ? range_of(how, keys[i], lengths[i]) : p;
+    for (size_t left = how->partitions; left > 1; left -= left / 2) {
+#pragma GCC unroll 4
+      for (uint32_t lane = 0; lane < LANES; lane++) {
+        found[lane] += left / 2 & ~mask_if(heads[lane] < found[lane][left / 2]);
+      }
+    }
+    for (uint32_t lane = 0, i = from; lane < LANES && i < count; lane++, i++) {
+      int is_tied = is_long(heads[lane]) && heads[lane] == *found[lane];
+      partitions[i] =
+        is_tied ? range_of(how, keys[i], lengths[i]) : (uint32_t)(found[lane] - starts);
+    }
   }
 }

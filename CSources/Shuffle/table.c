@@ -271,38 +271,47 @@ static __attribute__((noinline)) entry *find_or_add(
   return e;
 }
 
+// The keys of a batch, each with the entry that its tag names in its home bucket, or the dummy.
+typedef struct {
+  uint64_t lows[CYC_SHUFFLE_BATCH], highs[CYC_SHUFFLE_BATCH];
+  uint32_t tags[CYC_SHUFFLE_BATCH], homes[CYC_SHUFFLE_BATCH];
+  entry *candidates[CYC_SHUFFLE_BATCH];
+} probes;
+
+static inline __attribute__((always_inline)) void probe(
+  const cyc_shuffle_table *table, const uint8_t *const *keys, const uint32_t *lengths,
+  uint32_t count, probes *p) {
+  bucket *const index = (bucket *)table->index.bytes;
+  uint8_t *const entries = table->entries.bytes;
+  const uint32_t shift = table->shift, stride = table->stride;
+  for (uint32_t i = 0; i < count; i++) {
+    load_key(keys[i], lengths[i], &p->lows[i], &p->highs[i]);
+    p->tags[i] = tag_of(keys[i], lengths[i], p->lows[i], p->highs[i]);
+    p->homes[i] = bucket_of(p->tags[i], shift);
+    if (count > 1) __builtin_prefetch(&index[p->homes[i]], 1);
+  }
+  for (uint32_t i = 0; i < count; i++) {
+    uint32_t hits = equal_tags(index[p->homes[i]].tags, p->tags[i]);
+    uint32_t number = index[p->homes[i]].entries[__builtin_ctz(hits | 1 << (SLOTS - 1))];
+    p->candidates[i] = (entry *)(entries + (hits != 0 ? number : 0) * (size_t)stride);
+    if (count > 1) __builtin_prefetch(p->candidates[i], 1);
+  }
+}
+
 // Locates some keys of a batch, from one on, for which there is room.
 static inline __attribute__((always_inline)) void locate_some(
   cyc_shuffle_table *table, const uint8_t *const *keys, const uint32_t *lengths, uint32_t from,
   uint32_t count, uint64_t **values, uint64_t *fresh) {
   // What the loop stores might be the table, for all the compiler knows.
-  bucket *const index = (bucket *)table->index.bytes;
-  uint8_t *const entries = table->entries.bytes;
   const uint8_t *const long_keys = table->keys.bytes;
-  const uint32_t shift = table->shift, stride = table->stride;
-  uint64_t lows[CYC_SHUFFLE_BATCH], highs[CYC_SHUFFLE_BATCH];
-  uint32_t tags[CYC_SHUFFLE_BATCH], homes[CYC_SHUFFLE_BATCH];
-  entry *candidates[CYC_SHUFFLE_BATCH];
+  probes p;
+  probe(table, keys + from, lengths + from, count, &p);
   for (uint32_t i = 0; i < count; i++) {
     const uint8_t *key = keys[from + i];
     uint32_t length = lengths[from + i];
-    load_key(key, length, &lows[i], &highs[i]);
-    tags[i] = tag_of(key, length, lows[i], highs[i]);
-    homes[i] = bucket_of(tags[i], shift);
-    if (count > 1) __builtin_prefetch(&index[homes[i]], 1);
-  }
-  for (uint32_t i = 0; i < count; i++) {
-    uint32_t hits = equal_tags(index[homes[i]].tags, tags[i]);
-    uint32_t number = index[homes[i]].entries[__builtin_ctz(hits | 1 << (SLOTS - 1))];
-    candidates[i] = (entry *)(entries + (hits != 0 ? number : 0) * (size_t)stride);
-    if (count > 1) __builtin_prefetch(candidates[i], 1);
-  }
-  for (uint32_t i = 0; i < count; i++) {
-    const uint8_t *key = keys[from + i];
-    uint32_t length = lengths[from + i];
-    entry *e = candidates[i];
-    if (!same_key(long_keys, e, key, length, lows[i], highs[i])) {
-      e = find_or_add(table, homes[i], tags[i], key, length, fresh, from + i);
+    entry *e = p.candidates[i];
+    if (!same_key(long_keys, e, key, length, p.lows[i], p.highs[i])) {
+      e = find_or_add(table, p.homes[i], p.tags[i], key, length, fresh, from + i);
     }
     values[from + i] = e->value;
   }
@@ -326,13 +335,19 @@ int cyc_shuffle_table_locate(
   return 0;
 }
 
-uint64_t *cyc_shuffle_table_find(
-  const cyc_shuffle_table *table, const uint8_t *key, uint32_t length) {
-  uint64_t low, high;
-  load_key(key, length, &low, &high);
-  uint32_t tag = tag_of(key, length, low, high);
-  entry *e = find(table, bucket_of(tag, table->shift), tag, key, length, low, high);
-  return e != NULL ? e->value : NULL;
+void cyc_shuffle_table_find(
+  const cyc_shuffle_table *table, const uint8_t *const *keys, const uint32_t *lengths,
+  uint32_t count, uint64_t **values, uint64_t *absent) {
+  assert(count <= CYC_SHUFFLE_BATCH);
+  probes p;
+  probe(table, keys, lengths, count, &p);
+  for (uint32_t i = 0; i < count; i++) {
+    entry *e = p.candidates[i];
+    if (!same_key(table->keys.bytes, e, keys[i], lengths[i], p.lows[i], p.highs[i])) {
+      e = find(table, p.homes[i], p.tags[i], keys[i], lengths[i], p.lows[i], p.highs[i]);
+    }
+    values[i] = e != NULL ? e->value : absent;
+  }
 }
 
 cyc_shuffle_record cyc_shuffle_table_entry(const cyc_shuffle_table *table, size_t index) {

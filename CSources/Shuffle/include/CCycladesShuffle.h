@@ -134,9 +134,10 @@ size_t cyc_shuffle_table_bytes(const cyc_shuffle_table *table);
 int cyc_shuffle_table_locate(
   cyc_shuffle_table *table, const uint8_t *const *keys, const uint32_t *lengths, uint32_t count,
   uint64_t **values, uint64_t *fresh);
-// The value words of a key, or NULL.
-uint64_t *cyc_shuffle_table_find(
-  const cyc_shuffle_table *table, const uint8_t *key, uint32_t length);
+// Finds `count` <= 64 keys. values[i] = the value words of key i, or `absent`.
+void cyc_shuffle_table_find(
+  const cyc_shuffle_table *table, const uint8_t *const *keys, const uint32_t *lengths,
+  uint32_t count, uint64_t **values, uint64_t *absent);
 
 // ---------------------------------------------------------------------------------------------
 // Log: every pair, in order of arrival; for jobs that reduce, and when combining does not pay.
@@ -150,7 +151,7 @@ void cyc_shuffle_log_reset(cyc_shuffle_log *log);
 size_t cyc_shuffle_log_count(const cyc_shuffle_log *log);
 size_t cyc_shuffle_log_bytes(const cyc_shuffle_log *log);
 // Appends `count` <= 64 pairs. `values` holds the values back to back; `value_lengths` is ignored
-// when the width is fixed.
+// when the width is fixed. The partitioner may change only while the log is empty.
 int cyc_shuffle_log_append(
   cyc_shuffle_log *log, const cyc_shuffle_partitioner *how, const uint8_t *const *keys,
   const uint32_t *lengths, uint32_t count, const uint8_t *values, const uint32_t *value_lengths);
@@ -251,6 +252,9 @@ int cyc_shuffle_block_read(
 // and a run turns hungry only at the end of a batch, so a batch never outlives its pieces.
 
 typedef struct cyc_shuffle_merge cyc_shuffle_merge;
+
+// The most runs of one merge.
+#define CYC_SHUFFLE_RUNS (1 << 20)
 
 // `value_bytes` > 0: every value has this width and no length is stored. NULL: no memory.
 cyc_shuffle_merge *cyc_shuffle_merge_create(uint32_t runs, uint32_t value_bytes);

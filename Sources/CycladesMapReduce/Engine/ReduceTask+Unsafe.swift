@@ -84,7 +84,7 @@ final class ReduceTask {
       runs[runs.count - 1].blocks.append(.resident(block.frame))
       runs[runs.count - 1].heldBytes += block.frame.byteCount
       heldBytes += block.frame.byteCount
-      if heldBytes > memory.share.pairBytes { try mergeRuns() }
+      if heldBytes > memory.share.pairBytes || runs.count == CYC_SHUFFLE_RUNS { try mergeRuns() }
     default: preconditionFailure("a block was added after finishInput()")
     }
   }
@@ -103,7 +103,7 @@ final class ReduceTask {
           } ?? 0
         runs.append(Run(blocks: run, heldBytes: taken))
         heldBytes += taken
-        if heldBytes > memory.share.pieceBytes { try mergeRuns() }
+        if heldBytes > memory.share.pieceBytes || runs.count == CYC_SHUFFLE_RUNS { try mergeRuns() }
       default: preconditionFailure("a block was added after finishInput()")
       }
     }
