@@ -157,6 +157,14 @@ class GuessTest(JobTest):
         self.refuses("n,k,v\n" + "x,a,1\n" * 999 + ",Total,999\nDraft,,\n", "groupby --sum v", "--totals")
         self.assertEqual(self.total("k,v\na,1\nTotal,3\nb,2\n"), "6")
 
+    def test_a_total_above_many_footnotes(self):
+        for rows, notes in ((2, 20), (50_000, 400)):
+            for note in ("* see note {},\n", "Note {}: the figure is provisional\n"):
+                with self.subTest(rows=rows, note=note):
+                    content = "k,v\n" + "abcdefg,1\n" * rows + "Total,9\n" + "".join(map(note.format, range(notes)))
+                    self.refuses(content, "groupby --sum v", f"line {rows + 2}", "--totals")
+                    self.assertEqual(self.on(content, "groupby --count --sum v --totals skip").split()[1], f"{rows},{rows}")
+
     def test_a_split_between_total_and_footnote(self):
         rows = "k,v\n" + ("a" * 1021 + ",1\n") * 1023 + "Total,1023\n"
         self.refuses(rows + ("* note" * 100 + ",\n") * 4, "groupby --sum v --split 1", "--totals")

@@ -18,13 +18,19 @@ internal import CCycladesRows
   private var footnotes: UnsafePointer<UInt8>?
 
   /// The most that a total and its footnotes take up.
-  static let footerBytes = 8192
-  private static let footerLines = 20
+  static let footerBytes = 32 << 10
+  /// The most lines in these bytes that are parsed because they begin as a total does.
+  private static let footerCandidates = 20
 
   private static let totals = [
     "total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt", "gesamtergebnis",
     "totale", "totaal",
   ]
+
+  /// Their first three letters.
+  private static let totalPrefixes = totals.map {
+    $0.utf8.prefix(3).reduce(0) { $0 << 8 | Int($1) }
+  }
 
   init(_ row: TableRow, survey: TableSurvey?) {
     let layout = row.layout
@@ -157,15 +163,19 @@ internal import CCycladesRows
       let text = unsafe window + line.lowerBound
       return unsafe copiedCells(text, scan(text, line.count))
     }
-    while end > limit, below.count < Self.footerLines {
+    var candidates = 0
+    while end > limit, candidates < Self.footerCandidates {
       var start = end
       while start > limit,
         unsafe window[start - 1] != .lineFeed && window[start - 1] != .carriageReturn
       { start -= 1 }
       if start == limit, limit > 0 { break }
-      if Self.isFooter(cells(start..<end), above: below.map(cells)) {
-        unsafe footnotes = window + end
-        return end
+      if unsafe Self.mayBeginAsTotal(window + start, end - start) {
+        candidates += 1
+        if Self.isFooter(cells(start..<end), above: below.lazy.reversed().map(cells)) {
+          unsafe footnotes = window + end
+          return end
+        }
       }
       below.append(start..<end)
       end = trimmed(start)
@@ -173,8 +183,19 @@ internal import CCycladesRows
     return last
   }
 
+  private static func mayBeginAsTotal(_ line: UnsafePointer<UInt8>, _ byteCount: Int) -> Bool {
+    for start in 0..<max(0, byteCount - 2) {
+      let byte = unsafe line[start]
+      if byte.isDigit { break }
+      guard (byte & ~0x20).isUppercase else { continue }
+      return totalPrefixes.contains(
+        (0..<3).reduce(0) { unsafe $0 << 8 | Int(line[start + $1] | 0x20) })
+    }
+    return false
+  }
+
   /// Whether a row is labelled as a total, and no row below has a quantity where it has one.
-  private static func isFooter(_ cells: [[UInt8]], above rows: @autoclosure () -> [[[UInt8]]])
+  private static func isFooter(_ cells: [[UInt8]], above rows: some Sequence<[[UInt8]]>)
     -> Bool
   {
     guard let label = cells.first(where: { !$0.isEmpty }).map(label), beginsAsTotal(label) else {
@@ -182,7 +203,7 @@ internal import CCycladesRows
     }
     let summed = cells.indices.filter { CellText.isQuantity(cells[$0]) }
     return !summed.isEmpty
-      && rows().allSatisfy { note in
+      && rows.allSatisfy { note in
         isStamp(note)
           || !summed.contains { $0 < note.count && CellText.isQuantity(note[$0]) }
             && (totals.contains(label) || isProse(note))
@@ -269,7 +290,7 @@ internal import CCycladesRows
       "\(unsafe excerpt(text, shape)) looks like a total; choose with --totals skip or --totals keep"
     // A label that recurs may be a category.
     let sample = row.layout.rows
-    let own = sample.suffix(isLast ? Self.footerLines : 0).lastIndex {
+    let own = sample.suffix(isLast ? sample.count : 0).lastIndex {
       $0.filter { !row.missing.contains($0) } == cells
     }
     let above = own.map { sample[..<$0] } ?? sample.dropLast()
