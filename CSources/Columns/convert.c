@@ -81,6 +81,19 @@ cyc_column cyc_to_numbers(cyc_batch *batch, cyc_column source) {
   return column;
 }
 
+cyc_column cyc_to_whole_numbers(cyc_batch *batch, cyc_column floats) {
+  cyc_column column = floats_to_numbers(batch, floats);
+  // Below this, the shortest decimal of a whole float is exact.
+  const double least = floats.is_single ? 0x1p24 : 0x1p53;
+  for (uint32_t row = 0; row < batch->count; row++) {
+    double value = float_at(&floats, row);
+    if (fabs(value) >= least && fabs(value) <= 0x1p64) {
+      store_number(batch, &column, row, (number){(wide)value, 0});
+    }
+  }
+  return column;
+}
+
 INLINE bool rescale(number *n, int scale, bool rounds) {
   if (n->scale == BIG || n->scale - scale > 38) return false;
   if (n->scale <= scale) return shift_left(&n->value, scale - n->scale);

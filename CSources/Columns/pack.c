@@ -146,7 +146,10 @@ packed cyc_pack(cyc_batch *batch, cyc_fields fields, const uint32_t *rows, uint3
 void cyc_emit_rows(cyc_batch *batch, cyc_fields key, cyc_fields value, cyc_pairs *pairs) {
   const uint32_t total = batch->selected_count;
   const packed keys = cyc_pack(batch, key, batch->selected, total);
-  const packed values = cyc_pack(batch, value, batch->selected, total);
+  cyc_emit_packed(keys, cyc_pack(batch, value, batch->selected, total), total, pairs);
+}
+
+void cyc_emit_packed(packed keys, packed values, uint32_t total, cyc_pairs *pairs) {
   for (uint32_t i = 0; i < total; i += CYC_SHUFFLE_BATCH) {
     uint32_t count = total - i < CYC_SHUFFLE_BATCH ? total - i : CYC_SHUFFLE_BATCH;
     pairs->is_full |= 0 != cyc_shuffle_log_gather(pairs->log, pairs->partitioner, keys.starts + i,

@@ -108,6 +108,7 @@ typedef struct {
 } packed;
 
 packed cyc_pack(cyc_batch *batch, cyc_fields fields, const uint32_t *rows, uint32_t count);
+void cyc_emit_packed(packed keys, packed values, uint32_t count, cyc_pairs *pairs);
 
 INLINE cyc_shuffle_key packed_at(packed all, uint32_t i) {
   return (cyc_shuffle_key){all.starts[i], all.lengths[i]};

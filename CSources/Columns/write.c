@@ -75,15 +75,16 @@ static bool is_plain(const cyc_cell_format *format, const uint8_t *bytes, size_t
 }
 
 void cyc_write_rows(cyc_batch *batch, const cyc_column *columns, const cyc_cell_format *formats,
-  uint32_t width, cyc_bytes *text) {
+  uint32_t first, uint32_t width, bool ends_lines, cyc_bytes *text, size_t *ends) {
+  const uint8_t separator = formats[0].separator;
+  formats += first;
   bool *plain = cyc_batch_allocate(batch, width);
-  size_t bytes = 0;
+  size_t bytes = 2 * batch->count;
   for (uint32_t i = 0; i < width; i++) {
     size_t length = cyc_column_bytes(batch, &columns[i]);
     plain[i] = is_plain(&formats[i], columns[i].values, length);
     bytes += bound(&formats[i], batch->count, length);
   }
-  const uint8_t separator = formats[0].separator;
   uint8_t *out = reserve(text, bytes);
   for (uint32_t row = 0, count = batch->count; row < count; row++) {
     for (uint32_t i = 0; i < width; i++) {
@@ -91,15 +92,17 @@ void cyc_write_rows(cyc_batch *batch, const cyc_column *columns, const cyc_cell_
       if (LIKELY(plain[i])) {
         const int32_t start = column->offsets[row], end = column->offsets[row + 1];
         *out = separator;
-        out = copy(out + (i > 0), (const uint8_t *)column->values + start, (size_t)(end - start));
+        out += first + i > 0;
+        out = copy(out, (const uint8_t *)column->values + start, (size_t)(end - start));
         continue;
       }
       cyc_cell cell = bytes_at(column, row);
       if (!cyc_is_valid(column, row)) cell.flags = CYC_CELL_JSON;
       out = put_cell(copy(out, formats[i].prefix, formats[i].prefix_length), &formats[i], cell);
     }
-    if (separator == 0) *out++ = '}';
-    *out++ = '\n';
+    if (ends_lines && separator == 0) *out++ = '}';
+    if (ends_lines) *out++ = '\n';
+    if (ends != NULL) ends[row] = (size_t)(out - text->bytes);
   }
   commit(text, out);
 }

@@ -176,7 +176,8 @@ class ParquetTest(JobTest):
         self.refuses(
             self.save("in", {"d": pa.array([2**30], pa.date32())}),
             "groupby --min d",
-            '"min_d"',
+            "in row 1",
+            '"d"',
             "9999",
         )
         self.save("two/a", {"v": range(100_000)})

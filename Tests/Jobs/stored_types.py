@@ -202,6 +202,57 @@ class StoredTypeTest(JobTest):
         self.job(f"sort --by t --columns t --type t=date {to_parquet}")
         self.assertIn(end, pq.read_table(self.folder / "out")[0].to_pylist())
 
+    def test_a_large_integer_equals_its_float(self):
+        shortest = int(Decimal(repr(2.0**60)))
+        self.save("in/a.parquet", k=[2**60, 2**60 + 1, shortest, -(2**63)])
+        for kind in (pa.float32(), pa.float64()):
+            self.save("in/b.parquet", k=pa.array([2.0**60, -(2.0**63)], kind))
+            joined = self.rows("join --on k", "--left in/a.parquet --right in/b.parquet")
+            self.assertEqual(joined, [str(-(2**63)), str(2**60)])
+            self.assertEqual([row[-1] for row in self.rows("groupby --by k")], list("2211"))
+            self.assertEqual(self.rows("groupby --distinct k"), ["4"])
+        self.write("text", f"k\n{2.0**60}\n")
+        self.assertEqual(len(self.rows("join --on k", "--left text --right in/b.parquet")), 1)
+        self.save("both", n=[2**60], f=[2.0**60])
+        self.assertEqual(self.rows("groupby --where n=f", "--input both"), ["1"])
+
+    def test_parquet_output_does_not_merge_keys_of_text(self):
+        command = "groupby --by n,k --distinct n --format parquet"
+        self.refuses("n,k\n0.5,1.1\n0.5,1.10\n", command, '"k"', "1.1 and 1.10", "--type")
+
+        def keys(flags=""):
+            self.job(f"{command} {flags} --input in --output out --overwrite")
+            return pq.read_table(self.folder / "out")["k"].to_pylist()
+
+        self.assertEqual(keys("--type k=text"), ["1.1", "1.10"])
+        self.assertEqual(keys("--type k=number"), [Decimal("1.1")])
+        self.write("in", "n,k\n1,1.0\n1,1.25\n1,1.0\n1,NA\n1,\n")
+        self.assertEqual(keys(), [None, 1, 1.25])
+
+    def test_a_date_that_text_cannot_hold_names_its_file(self):
+        self.save("in/a.parquet", k=[1], d=pa.array([0], pa.date32()))
+        self.save("in/b.parquet", k=[2], d=pa.array([2**30], pa.date32()))
+        self.assertEqual(self.rows("groupby --min d"), ["1970-01-01"])
+        for command in (
+            "groupby --max d --input in",
+            "groupby --by day(d) --input in",
+            "sort --by k --workers 2 --input in",
+            "join --on k --left in --right in",
+        ):
+            with self.subTest(command):
+                self.fails(f"{command} --output refused", "b.parquet", '"d"', "9999")
+                self.assertFalse((self.folder / "refused").exists())
+
+    def test_nested_columns_of_different_shapes(self):
+        self.save("in/a.parquet", k=[1], user=[{"id": 1}])
+        self.save("in/b.parquet", k=[2], user=[{"id": 2, "age": 3}])
+        command = "sort --by k --input in --format parquet --output out"
+        self.fails(command, "a.parquet", "b.parquet", '"user"', "--type")
+        self.assertFalse((self.folder / "out").exists())
+        self.job(f"{command} --type user=text")
+        users = pq.read_table(self.folder / "out")["user"].to_pylist()
+        self.assertEqual(list(map(json.loads, users)), [{"id": 1}, {"id": 2, "age": 3}])
+
     def test_the_type_of_nulls_is_copied(self):
         self.save("in", n=[1], v=[None])
         self.job("sort --by v --input in --format parquet --output out")

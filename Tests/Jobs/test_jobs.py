@@ -5,7 +5,7 @@ import random
 import subprocess
 
 from harness import Node, wait_for
-from support import CYCLADES, JobTest, parse, table
+from support import CYCLADES, JobTest, parse, table, table
 
 SALES = "city,item,amount\nOslo,a,10.50\nBern,b,NA\nOslo,b,4.00\nOslo,a,2\nRome,=1+1,-3\n"
 
@@ -57,6 +57,29 @@ class JobsTest(JobTest):
         rows = [json.loads(line) for line in self.job(command + " --how left --format jsonl").splitlines()]
         self.assertEqual([row["note_right"] for row in rows], [None, 7, 8, None])
         self.assertEqual(len(parse(self.job("join --left people --right people --on id --output -"))), 5)
+
+    def test_join_with_repeated_keys_on_both_sides(self):
+        # One key has more rows than a batch, and one more than a reducer keeps in memory.
+        large = [[f"k{n % 1500}", f"a,{n}"] for n in range(4000)] + [["hot", str(n)] for n in range(2500)]
+        large += [["wide", f"{n:050000}"] for n in range(30)]
+        keys = ["hot", "wide"] * 2 + [f"k{n}" for n in range(1600) for _ in range(n % 3)]
+        tables = {"large": large, "small": [[key, str(n)] for n, key in enumerate(keys)]}
+        for name, rows in tables.items():
+            self.write(name, table([["k", name], *rows]))
+        for left, right in (("large", "small"), ("small", "large")):
+            matches = {}
+            for key, value in tables[right]:
+                matches.setdefault(key, []).append(value)
+            ordered = sorted(tables[left], key=lambda row: row[0])
+            expected = [[*row, value] for row in ordered for value in matches.get(row[0], [""])]
+            found = parse(self.job(f"join --left {left} --right {right} --on k --how left --output -"))
+            self.assertTrue(found[1:] == expected, left)
+
+    def test_a_join_does_not_multiply_what_it_shuffles(self):
+        self.write("left", "k,a\n" + "x,1\n" * 1000)
+        self.write("right", "k,b\n" + "x,2\n" * 12)
+        summary = json.loads(self.job("join --left left --right right --on k --output out --json"))
+        self.assertEqual(summary["pairs"], 1012)
 
     def test_join_with_a_store(self):
         port = Node(self.processes).serve_alone(CYCLADES).cluster

@@ -110,6 +110,8 @@ void cyc_column_cells(cyc_batch *batch, cyc_column column, cyc_cells cells);
 cyc_column cyc_to_numbers(cyc_batch *batch, cyc_column column);
 // The same values, faster, but perhaps with other trailing zeros.
 cyc_column cyc_to_padded_numbers(cyc_batch *batch, cyc_column column);
+// The same, but a whole float in the range of 64-bit integers has its exact value.
+cyc_column cyc_to_whole_numbers(cyc_batch *batch, cyc_column floats);
 cyc_column cyc_to_scale(cyc_batch *batch, cyc_column numbers, int32_t scale, bool rounds);
 cyc_column cyc_to_floats(cyc_batch *batch, cyc_column numbers, bool is_single, bool rounds);
 // A 32-bit 0.1 becomes the 64-bit 0.1.
@@ -236,8 +238,9 @@ typedef struct {
 
 // A cell with CYC_CELL_JSON is JSON as it stands, or null if it is empty.
 void cyc_write_cell(const cyc_cell_format *format, cyc_cell cell, cyc_bytes *out);
-// Writes the lines of a batch, from columns of bytes without codes.
+// Writes the lines of a batch, from columns of bytes without codes. These may be only the columns
+// from `first` on, or stop before the line's end. If `ends` is set, it gets where each row ends.
 void cyc_write_rows(cyc_batch *batch, const cyc_column *columns, const cyc_cell_format *formats,
-  uint32_t width, cyc_bytes *out);
+  uint32_t first, uint32_t width, bool ends_lines, cyc_bytes *out, size_t *ends);
 
 #include "cyc_operators.h"

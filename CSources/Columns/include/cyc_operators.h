@@ -72,15 +72,17 @@ static const uint8_t CYC_JOIN_RIGHT_FORM = 2;
 static const uint8_t CYC_JOIN_LEFT = 3;
 static const uint8_t CYC_JOIN_KEYLESS = 4; // a left row whose key is missing
 static const uint8_t CYC_JOIN_LEFT_FORM = 5;
-// A finished row. Its key goes on with its place in the input, and ends with the tag again.
+// A joined row. Its key goes on with its place in the input, and ends with the tag again. Its value
+// is the row of the larger side, and the offset of its match in the records of the smaller.
 static const uint8_t CYC_JOIN_DONE = 6;
+#define CYC_JOIN_OFFSET_BYTES 4
 
 // A hash table of the smaller side.
 typedef struct cyc_join cyc_join;
-// The records are all pairs of that side in order, as in a shuffle block. They are copied.
+// The records are all pairs of that side in order, as in a shuffle block.
 cyc_join *cyc_join_create(const uint8_t *records, size_t length, bool is_left);
 void cyc_join_destroy(cyc_join *join);
-// Emits the finished rows for rows of the larger side. Those that a reducer must see stay selected.
+// Emits the joined rows for rows of the larger side. Those that a reducer must see stay selected.
 // Rows that match nothing are dropped, unless `keeps_unmatched`. Returns how many were.
 uint32_t cyc_join_probe(cyc_join *join, cyc_batch *batch, cyc_fields key, cyc_fields value,
   uint32_t split, bool keeps_unmatched, cyc_pairs *pairs);

@@ -19,9 +19,11 @@ struct ResultColumn {
   let rows = UnsafeMutablePointer<cyc_rows>.allocate(capacity: 1)
   private let fields: PackedFields
   private let columns: [ResultColumn]
-  private let batch = Batch()
+  let batch = Batch()
   private var batchCount = 0
   private var zones: [String: Zone] = [:]
+
+  static let distantDate = "a date is outside the years 0 to 9999; use --format parquet"
 
   init(_ fields: [PackedField], _ columns: [ResultColumn]) {
     self.fields = PackedFields(fields)
@@ -61,8 +63,7 @@ struct ResultColumn {
 
   func flush(into output: inout ReduceOutput) throws {
     guard unsafe rows.pointee.count > 0, let writer = output.rows else { return }
-    unsafe cyc_unpack(batch.raw, rows, fields.raw)
-    let values = try unsafe columns.map { try unsafe finish($0, isText: !writer.isParquet).raw }
+    let values = try unsafe takeColumns(areText: !writer.isParquet)
     if writer.isParquet {
       try unsafe output.part.write(values, rows: batch.count)
     } else {
@@ -71,8 +72,14 @@ struct ResultColumn {
     }
     batchCount += 1
     if batchCount % 16 == 0 { output.endsStep = true }
+  }
+
+  /// Moves the rows into `batch`, and returns its columns.
+  func takeColumns(areText: Bool) throws -> [cyc_column] {
+    unsafe cyc_unpack(batch.raw, rows, fields.raw)
     unsafe rows.pointee.count = 0
     unsafe rows.pointee.packed.length = 0
+    return try unsafe columns.map { try unsafe finish($0, isText: areText).raw }
   }
 
   private func finish(_ result: ResultColumn, isText: Bool) throws -> Column {
@@ -96,7 +103,7 @@ struct ResultColumn {
     guard !batch.takeIrregular().isEmpty else { return converted }
     let reason =
       type == .text
-      ? "a date is outside the years 0 to 9999; use --format parquet"
+      ? Self.distantDate
       : "a value overflows \(type); use --type or another --format"
     throw MapReduceError(.output, "cannot write column \(name.utf8.excerpt()): \(reason)")
   }

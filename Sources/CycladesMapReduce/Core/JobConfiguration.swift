@@ -88,6 +88,8 @@ public struct JobConfiguration: Sendable {
   var splitsTables = true
   /// Whether all rows of a table are surveyed before the job, and not only the first.
   var surveysTables = false
+  /// See `TableRequest.checksDates`.
+  var checksDates = false
 
   /// The faults to inject, for tests and demonstrations.
   public var faultInjections: [FaultInjection] {

@@ -57,8 +57,21 @@ internal import CycladesReplication
   func write(
     _ values: [cyc_column], of batch: UnsafeMutablePointer<cyc_batch>, into text: inout ByteWriter
   ) {
-    unsafe cyc_write_rows(batch, values, formats.baseAddress, UInt32(columns.count), &scratch)
+    unsafe cyc_write_rows(
+      batch, values, formats.baseAddress, 0, UInt32(columns.count), true, &scratch, nil)
     moveScratch(to: &text)
+  }
+
+  /// Writes the first or the last columns of all rows of a batch, and returns where each row ends.
+  func write(
+    _ values: [cyc_column], areLast: Bool, of batch: Batch, into text: inout cyc_bytes
+  ) -> [Int] {
+    let width = unsafe values.count
+    var ends = [Int](repeating: 0, count: batch.count)
+    unsafe cyc_write_rows(
+      batch.raw, values, formats.baseAddress, UInt32(areLast ? columns.count - width : 0),
+      UInt32(width), areLast, &text, &ends)
+    return ends
   }
 
   func write(_ column: Int, bytes: [UInt8], isLiteral: Bool = false, into text: inout ByteWriter) {

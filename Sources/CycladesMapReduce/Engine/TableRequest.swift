@@ -39,6 +39,8 @@ struct TableRequest: Codable, Hashable, Sendable {
   var hasNames: Bool?
   var isUnicode = false
   var options = TableOptions()
+  /// Whether tasks refuse stored dates that text cannot hold.
+  var checksDates = false
 
   enum Extra: Int, Codable {
     case nothing

@@ -82,6 +82,7 @@ struct PlannedJob {
         configuration.survey(because: error)
       }
     }
+    for index in tables.indices { setup.tables[index].checksDates = configuration.checksDates }
     self.configuration = configuration
     // A byte of Parquet is about twice the work of a byte of text.
     let density = !tables.isEmpty && setup.tables.allSatisfy(\.isParquet) ? 2 : 1
@@ -144,6 +145,11 @@ struct PlannedJob {
         next.survey(because: error)
       } catch let error as MapReduceError where job.mayBlameSplits(for: error) {
         next.stopSplitting(because: error)
+      } catch let error as MapReduceError
+        where error.message.hasSuffix(BatchWriter.distantDate) && !next.checksDates
+      {
+        // A reducer does not know which file a value came from.
+        next.checksDates = true
       }
       job = try PlannedJob(next, jobs: jobs, cancellation: cancellation, run: body)
     }

@@ -188,7 +188,16 @@ internal import CCycladesRows
     return column
   }
 
-  /// The same, but NaN and the words for "missing" are null.
+  /// A column of floats as numbers that compare with stored integers: the shortest decimal of the
+  /// float 2^60 is another integer. Nil for other columns and types, and for tables with text.
+  func exactFloats(_ name: String, as type: StoredType) -> Column? {
+    guard type == .number, let column = storedColumn(index(name), for: type),
+      column.type.kind == .float, !row.request.profile[name].isMixed
+    else { return nil }
+    return unsafe Column(cyc_to_whole_numbers(rows.raw, column.raw), .number)
+  }
+
+  /// The same as `keys`, but NaN and the words for "missing" are null.
   func presentValues(_ name: String, as type: StoredType) -> Column {
     withoutMissing(keys(name, as: type), name)
   }
@@ -307,6 +316,20 @@ internal import CCycladesRows
         number, MapReduceError(.input, "column \(row.names[index].utf8.excerpt()) has \(what)"))
     }
     return converted
+  }
+
+  /// Rejects the rows with a stored date that text cannot hold.
+  func checkDates() {
+    for index in types.indices {
+      guard let column = storedColumn(index), column.type.columnKind == .date else { continue }
+      let name = column.type.zone
+      if !name.isEmpty, zones[name] == nil { zones[name] = try? Zone(name) }
+      _ = rows.convert(column, to: .text, zone: zones[name])
+      visit(rows.takeIrregular()) { _ in
+        throw MapReduceError(
+          .input, "column \(row.names[index].utf8.excerpt()): \(BatchWriter.distantDate)")
+      }
+    }
   }
 
   /// Rejects the rows in which a stored string is not UTF-8.

@@ -101,6 +101,7 @@ internal import CCycladesRows
     guard rows.count > 0 else { return }
     unsafe batch.row.setConstants(in: batch.cells, rows: rows.count)
     try mapper.map(batch)
+    if batch.row.request.checksDates { batch.checkDates() }
     for (row, error) in batch.takeFailures() {
       let text = unsafe batch.text(ofRow: row)
       try context.work.rowFailed(error, unsafe RawSpan(_unsafeBytes: text), at: position(row))

@@ -69,7 +69,10 @@ internal import CCycladesRows
     let spellings = plan.keys.compactMap(\.spelling).map {
       batch.convert($0.read(batch), to: .text, batch.index($0.name))
     }
-    aggregation.key.set(spellings, from: plan.keys.count + 1)
+    let decimals = plan.guessedDecimals.map {
+      batch.rows.convert(batch.numbers(batch.index($0)), to: .text)
+    }
+    aggregation.key.set(spellings + decimals, from: plan.keys.count + 1)
     let count = batch.rows.select()
     try unsafe work.withPairs { unsafe cyc_combiner_add(combiner, batch.rows.raw, &$0) }
     rowCount += count
@@ -91,12 +94,14 @@ internal import CCycladesRows
   private let aggregation: Aggregation
   private let reducer: OpaquePointer
   private let writer: BatchWriter
+  private let decimals: DecimalKeyCheck?
   /// Whether a table without rows is one group.
   private let writesEmpty: Bool
 
   init(_ plan: GroupPlan, writesEmpty: Bool) throws {
     self.writesEmpty = writesEmpty
     aggregation = Aggregation(plan)
+    decimals = DecimalKeyCheck(plan)
     writer = BatchWriter(plan.resultFields, plan.columns)
     guard let reducer = unsafe cyc_reducer_create(aggregation.raw, Batch.bigArithmetic) else {
       throw outOfMemory(plan.measures.count * Int(CYC_NUMBER_BYTES))
@@ -108,7 +113,17 @@ internal import CCycladesRows
 
   /// Takes the next records. Returns false after the last.
   func step(_ records: GroupCursor, _ output: inout ReduceOutput) throws -> Bool {
-    if try unsafe records.take({ unsafe cyc_reducer_add(reducer, $0, $1, writer.rows) }) {
+    let hasMore = try unsafe records.take { records, count in
+      let taken = unsafe cyc_reducer_add(reducer, records, count, writer.rows)
+      guard let decimals else { return taken }
+      for index in 0..<Int(taken) {
+        let key = unsafe UnsafeRawBufferPointer(
+          start: records[index].key, count: Int(records[index].key_length))
+        try decimals.check(unsafe RawSpan(_unsafeBytes: key))
+      }
+      return taken
+    }
+    if hasMore {
       try writer.flushIfFull(into: &output)
       return true
     }

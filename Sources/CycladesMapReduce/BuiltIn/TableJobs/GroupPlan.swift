@@ -9,6 +9,8 @@ struct GroupPlan {
     let read: (TableBatch) -> Column
     /// Set if the output shows a cell of the group as it was written, and not its value.
     var spelling: CopiedColumn?
+    /// Whether it is text that only Parquet output makes a decimal; see `DecimalKeyCheck`.
+    var isGuessedDecimal = false
   }
 
   /// An aggregate of a column or a formula.
@@ -27,11 +29,14 @@ struct GroupPlan {
   private(set) var columns: [ResultColumn] = []
   private(set) var warnings: [String] = []
 
+  var guessedDecimals: [String] { keys.filter(\.isGuessedDecimal).map(\.name) }
   var groupFields: [PackedField] { keys.map { .key($0.type) } }
 
   /// Of the spellings of a group, the least sorts first and is written.
   var keyFields: [PackedField] {
-    let spellings = keys.compactMap(\.spelling).map { _ in PackedField.key(.text) }
+    let spellings =
+      keys.compactMap(\.spelling).map { _ in PackedField.key(.text) }
+      + guessedDecimals.map { _ in .key(.text) }
     return groupFields + (spellings.isEmpty ? [] : [.tag(0)] + spellings)
   }
 
@@ -82,8 +87,11 @@ struct GroupPlan {
         table.output.isParquet ? copy.type == .text : copy.type != type || type == .number
       return keys.append(
         Key(
-          name: name, type: type, read: { [type] in $0.values(name, as: type) },
-          spelling: isSpelled ? copy : nil))
+          name: name, type: type,
+          read: { [type] in $0.exactFloats(name, as: type) ?? $0.values(name, as: type) },
+          spelling: isSpelled ? copy : nil,
+          isGuessedDecimal: [.decimal, .float].contains(type.kind) && !table.profile.isTyped
+            && table.givenKind(of: name) == nil))
     }
     let isTyped =
       table.nativeType(of: name) != nil
@@ -147,7 +155,10 @@ struct GroupPlan {
   private static func measure(_ function: cyc_function, of name: String, as type: StoredType)
     -> Measure
   {
-    Measure(function: function, input: type) { $0.presentValues(name, as: type) }
+    Measure(function: function, input: type) {
+      (function == CYC_DISTINCT ? $0.exactFloats(name, as: type) : nil)
+        ?? $0.presentValues(name, as: type)
+    }
   }
 
   private mutating func addExtreme(

@@ -43,9 +43,11 @@ internal import CCycladesRows
     let (rows, side) = (batch.rows, batch.row.table)
     let isLeft = side == 0
     let names = plan.tables[side].columns
-    let keys = zip(names, plan.keyTypes).map {
-      plan.tables[side].givenKind(of: $0) == nil && !$1.isString
-        ? batch.lenientValues($0, as: $1) : batch.keys($0, as: $1)
+    let keys = plan.keyTypes.enumerated().map { index, type in
+      let name = names[index]
+      if plan.areStored(index), let exact = batch.exactFloats(name, as: type) { return exact }
+      return plan.tables[side].givenKind(of: name) == nil && !type.isString
+        ? batch.lenientValues(name, as: type) : batch.keys(name, as: type)
     }
     let present = zip(keys, names).map(batch.withoutMissing)
     for column in present where !isLeft { rows.keep(nulls: false, of: column) }
@@ -69,6 +71,7 @@ internal import CCycladesRows
     }
     try emit(keys, isLeft ? CYC_JOIN_LEFT : CYC_JOIN_RIGHT, value, rows)
     if formsLeft[side] > 0 { try emitForms(batch, names.map(batch.index)) }
+    for row in keyless { rows.setLive(row, true) }
   }
 
   private func emit(_ keys: [Column], _ tag: UInt8, _ value: PackedFields, _ rows: Batch) throws {

@@ -35,6 +35,11 @@ struct JoinPlan {
       }
   }
 
+  /// Whether both tables store a key as numbers.
+  func areStored(_ key: Int) -> Bool {
+    tables.allSatisfy { $0.nativeType(of: $0.columns[key], as: .number) != nil }
+  }
+
   private func keyType(_ key: Int) throws -> StoredType {
     let names = tables.map { $0.columns[key] }
     let types = try zip(tables, names).map { try $0.keyType(of: $1) }

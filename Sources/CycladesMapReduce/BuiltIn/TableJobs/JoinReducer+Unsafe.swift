@@ -5,7 +5,16 @@ import Glibc
 
 /// The reduce side of `TableJoin`: holds the right rows of a key, and streams the left ones.
 @safe final class JoinReducer {
+  /// The writer of Parquet, and that of text.
   private let writer: BatchWriter
+  private let lines: JoinLineWriter?
+  /// The right rows that `lines` has.
+  @safe @exclusivity(unchecked) private var matches: Matches?
+  /// The records of the small table, and the row in them that was used last.
+  private let broadcast: [UInt8]
+  private let isLeftSmall: Bool
+  @safe @exclusivity(unchecked) private var smallOffset = -1
+  @exclusivity(unchecked) private var smallRow = unsafe cyc_bytes()
   /// The right columns of a row without a match, if such rows are kept.
   private let nulls: [UInt8]?
   @exclusivity(unchecked) private var key = unsafe cyc_bytes()
@@ -18,12 +27,25 @@ import Glibc
   @safe @exclusivity(unchecked) private var forms: Set<[UInt8]> = []
   private var hasWarned = false
 
-  init(_ plan: JoinPlan) {
+  private enum Matches: Equatable {
+    case nulls
+    case chunk(Int)
+    case broadcast(offset: Int)
+  }
+
+  init(_ plan: JoinPlan, _ setup: JobSetup) {
+    let rows = setup.writer(plan.columns.joined().map(\.output))
+    lines = rows.isParquet ? nil : JoinLineWriter(plan, rows)
+    broadcast = setup.broadcast
+    isLeftSmall = broadcast.last == 0
     writer = BatchWriter(copying: plan.columns[0] + plan.columns[1])
     nulls = plan.keepsUnmatched ? plan.columns[1].map { _ in 0 } : nil
   }
 
-  deinit { unsafe cyc_bytes_free(&key) }
+  deinit {
+    unsafe cyc_bytes_free(&key)
+    unsafe cyc_bytes_free(&smallRow)
+  }
 
   /// Takes the next records, and fewer if they give much output. Returns false after the last.
   func step(_ records: GroupCursor, _ output: inout ReduceOutput) throws -> Bool {
@@ -35,7 +57,7 @@ import Glibc
       }
       return taken
     }
-    if !hasMore { try writer.flush(into: &output) }
+    if !hasMore { try lines?.flush(into: &output) ?? writer.flush(into: &output) }
     return hasMore
   }
 
@@ -46,14 +68,12 @@ import Glibc
     let tag = unsafe record.key[length]
     let bytes = unsafe UnsafeRawBufferPointer(start: record.value, count: Int(record.value_length))
     let row = unsafe RawSpan(_unsafeBytes: bytes)
-    if tag == CYC_JOIN_DONE {
-      writer.append(row)
-      return try writer.endRow(into: &output)
-    }
+    if tag == CYC_JOIN_DONE { return try addJoined(row, &output) }
     if unsafe length != key.length || memcmp(record.key, key.bytes, length) != 0 {
       unsafe key.length = 0
       unsafe cyc_bytes_append(&key, record.key, length)
       right.removeAll()
+      if matches != .nulls { matches = nil }
       isMatched = false
       if !forms.isEmpty { forms = [] }
     }
@@ -64,20 +84,62 @@ import Glibc
     case CYC_JOIN_LEFT_FORM: check(row.copied(), output.memory)
     case CYC_JOIN_LEFT where isMatched: break
     case CYC_JOIN_LEFT where !right.isEmpty:
-      try right.forEachRow(inChunk: chunk) {
-        writer.append(row)
-        writer.append($0)
-        try writer.endRow(into: &output)
-      }
+      try write(row, .chunk(chunk), &output) { try right.forEachRow(inChunk: chunk, $0) }
       chunk = chunk + 1 < right.chunkCount ? chunk + 1 : 0
     default:
       if !forms.isEmpty { check(canonical, output.memory) }
       output.count(TableJoin.unmatched)
       guard let nulls else { return }
-      writer.append(row)
-      writer.append(nulls.rawSpan)
-      try writer.endRow(into: &output)
+      try write(row, .nulls, &output) { try $0(nulls.rawSpan) }
     }
+  }
+
+  /// Writes a row that a map task has joined.
+  @inline(__always) private func addJoined(_ value: RawSpan, _ output: inout ReduceOutput) throws {
+    let length = value.byteCount - Int(CYC_JOIN_OFFSET_BYTES)
+    let offset = unsafe Int(value.unsafeLoadUnaligned(fromByteOffset: length, as: UInt32.self))
+    if offset != smallOffset { try findSmallRow(at: offset) }
+    let large = value.extracting(first: length)
+    let bytes = unsafe UnsafeRawBufferPointer(start: smallRow.bytes, count: smallRow.length)
+    let small = unsafe RawSpan(_unsafeBytes: bytes)
+    if isLeftSmall {
+      try write(small, nil, &output) { try $0(large) }
+    } else {
+      try write(large, .broadcast(offset: offset), &output) { try $0(small) }
+    }
+  }
+
+  private func findSmallRow(at offset: Int) throws {
+    var record = unsafe cyc_shuffle_record()
+    var end = offset
+    try unsafe broadcast.withUnsafeBufferPointer {
+      guard unsafe cyc_shuffle_block_read($0.baseAddress, $0.count, &end, 0, &record, 1) == 1 else {
+        throw MapReduceError(.protocolViolation, "a joined row has no match in the small table")
+      }
+      unsafe smallRow.length = 0
+      unsafe cyc_bytes_append(&smallRow, record.value, Int(record.value_length))
+    }
+    smallOffset = offset
+  }
+
+  /// Writes a left row with each of some right rows. `name` identifies those that may recur.
+  @inline(__always) private func write(
+    _ left: RawSpan, _ name: Matches?, _ output: inout ReduceOutput,
+    _ forEachRight: ((RawSpan) throws -> Void) throws -> Void
+  ) throws {
+    guard let lines else {
+      return try forEachRight {
+        writer.append(left)
+        writer.append($0)
+        try writer.endRow(into: &output)
+      }
+    }
+    if name == nil || name != matches {
+      matches = name
+      try lines.beginMatches(&output)
+      try forEachRight { try lines.addMatch($0) }
+    }
+    try lines.write(left: left, into: &output)
   }
 
   private var canonical: [UInt8] {

@@ -52,7 +52,11 @@ struct RowFilter {
       compare(read(batch, as: type, against: constant), constant.column, batch)
     case .column(let other, let type):
       if type.isString, condition.quote == nil, condition.isEquality { checkIsNoValue(batch) }
-      compare(batch.presentValues(name, as: type), batch.presentValues(other, as: type), batch)
+      let hasIntegers = names.contains { batch.types[batch.index($0)]?.isInteger == true }
+      let sides = [name, other].map {
+        (hasIntegers ? batch.exactFloats($0, as: type) : nil) ?? batch.presentValues($0, as: type)
+      }
+      compare(sides[0], sides[1], batch)
     }
   }
 

@@ -75,7 +75,8 @@ struct SortColumn {
         }
       }
       return [batch.text(index)]
-    case .ranked(let type): column = batch.presentValues(name, as: type)
+    case .ranked(let type):
+      column = batch.exactFloats(name, as: type) ?? batch.presentValues(name, as: type)
     case .partialDate:
       column = batch.rows.nullable(batch.text(index))
       batch.visit(0..<batch.rows.count) {

@@ -34,7 +34,8 @@ internal import CCycladesColumns
   func map(_ batch: TableBatch) throws {
     let hasLimit = unsafe top != nil
     key.set(order.flatMap { $0.read(batch, dropsUnranked: hasLimit) }, from: groups.count)
-    key.set(groups.map { batch.keys($0.name, as: $0.type) })
+    key.set(
+      groups.map { batch.exactFloats($0.name, as: $0.type) ?? batch.keys($0.name, as: $0.type) })
     value.set(columns.map { $0.read(batch) })
     batch.rows.select()
     guard hasLimit else { return try work.emit(batch.rows, key: key, value: value) }

@@ -34,7 +34,7 @@ extension TableJoin: TableJob {
 
   func task(_ setup: JobSetup) throws -> TaskCode {
     let plan = try JoinPlan(setup.tables, keepsUnmatched: keepsUnmatched)
-    let reducer = JoinReducer(plan)
+    let reducer = JoinReducer(plan, setup)
     var task = TaskCode(columns: plan.columns.joined().map(\.output)) {
       TableMapper(
         $0, setup.tables,
