@@ -28,9 +28,9 @@ cyc_shuffle_log *cyc_shuffle_log_create(uint32_t value_bytes, size_t limit) {
   log->value_bytes = value_bytes;
   if (limit > PLACE_MASK) limit = PLACE_MASK;
   // The smallest record takes 2 bytes and a ref takes 16, or twice that while sorting.
-  int error = cyc_shuffle_region_open(&log->records, limit);
-  if (error == 0) error = cyc_shuffle_region_open(&log->refs, limit * 8);
-  if (error == 0) error = cyc_shuffle_region_open(&log->arranged, limit * 16);
+  int error = cyc_shuffle_region_open_small(&log->records, limit);
+  if (error == 0) error = cyc_shuffle_region_open_small(&log->refs, limit * 8);
+  if (error == 0) error = cyc_shuffle_region_open_small(&log->arranged, limit * 16);
   if (error != 0) {
     cyc_shuffle_log_destroy(log);
     errno = -error;

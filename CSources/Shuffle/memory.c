@@ -11,15 +11,17 @@
 //
 // Huge pages are asked for from the first byte: they are populated faster and save a table most of
 // its TLB misses, for 2 MiB at least per region. Small pages for the first 4 MiB, so that a small
-// job stays small, cost a word count 10 %: the hottest entries lie there.
+// job stays small, cost a word count 10 %: the hottest entries lie there. So tables and logs begin
+// with a few small pages, and replace them with a huge one when they outgrow them.
 #include <assert.h>
 #include <errno.h>
 #include <sys/mman.h>
 
-#include "CCycladesShuffle.h"
+#include "order.h"
 
 #define PAGE ((size_t)4096)
 #define HUGE_PAGE ((size_t)2 << 20)
+#define SMALL_START ((size_t)128 << 10)
 #define LARGEST_STEP ((size_t)16 << 20)
 
 #ifndef MADV_POPULATE_WRITE
@@ -45,6 +47,25 @@ int cyc_shuffle_region_open(cyc_shuffle_region *region, size_t reserve) {
   return 0;
 }
 
+int cyc_shuffle_region_open_small(cyc_shuffle_region *region, size_t reserve) {
+  int error = cyc_shuffle_region_open(region, reserve);
+  if (error != 0) return error;
+  madvise(region->bytes, HUGE_PAGE, MADV_NOHUGEPAGE);
+  region->ready = SMALL_START;
+  return 0;
+}
+
+// Moves a huge page with the same content over the small ones. If that fails, they stay.
+static void replace_small_pages(cyc_shuffle_region *region) {
+  cyc_shuffle_region page;
+  if (cyc_shuffle_region_open(&page, HUGE_PAGE) != 0) return;
+  memcpy(page.bytes, region->bytes, SMALL_START);
+  const int flags = MREMAP_MAYMOVE | MREMAP_FIXED;
+  if (mremap(page.bytes, HUGE_PAGE, HUGE_PAGE, flags, region->bytes) == MAP_FAILED) {
+    cyc_shuffle_region_close(&page);
+  }
+}
+
 void cyc_shuffle_region_close(cyc_shuffle_region *region) {
   if (region->bytes != NULL) munmap(region->bytes, region->reserved);
   *region = (cyc_shuffle_region){0};
@@ -53,6 +74,7 @@ void cyc_shuffle_region_close(cyc_shuffle_region *region) {
 int cyc_shuffle_region_grow(cyc_shuffle_region *region, size_t bytes) {
   assert(region->bytes != NULL);
   if (bytes > region->reserved) return -ENOMEM;
+  if (region->ready == SMALL_START) replace_small_pages(region);
   size_t step = region->ready / 2;
   if (step > LARGEST_STEP) step = LARGEST_STEP;
   size_t target = region->ready + step;

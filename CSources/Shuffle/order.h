@@ -5,6 +5,9 @@
 
 #include "CCycladesShuffle.h"
 
+// A region that may stay small. No other thread and no pending I/O may use it while it grows.
+int cyc_shuffle_region_open_small(cyc_shuffle_region *region, size_t reserve);
+
 // A ref's `where`:  | partition 16 | length hint 6 | place in the owner 42 |
 //
 // The hint is the key's length + 1, or 0 for unknown. With it, the sort can tell that keys are

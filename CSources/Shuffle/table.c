@@ -116,10 +116,10 @@ cyc_shuffle_table *cyc_shuffle_table_create(uint32_t value_words, size_t limit) 
   if (table == NULL) return NULL;
   table->value_words = value_words;
   table->stride = ENTRY_HEAD + 8 * value_words;
-  int error = cyc_shuffle_region_open(&table->index, limit * 2);
-  if (error == 0) error = cyc_shuffle_region_open(&table->entries, limit);
-  if (error == 0) error = cyc_shuffle_region_open(&table->keys, limit);
-  if (error == 0) error = cyc_shuffle_region_open(&table->refs, limit * 2);
+  int error = cyc_shuffle_region_open_small(&table->index, limit * 2);
+  if (error == 0) error = cyc_shuffle_region_open_small(&table->entries, limit);
+  if (error == 0) error = cyc_shuffle_region_open_small(&table->keys, limit);
+  if (error == 0) error = cyc_shuffle_region_open_small(&table->refs, limit * 2);
   if (error == 0) error = cyc_shuffle_region_ensure(&table->entries, table->stride);
   if (error == 0) ((entry *)table->entries.bytes)->length = UINT32_MAX;
   if (error == 0) error = clear_index(table, FIRST_BUCKETS);
