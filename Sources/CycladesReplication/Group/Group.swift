@@ -8,11 +8,6 @@ import Logging
 /// The core's effects run here in order, except in `writeBeforeApplying`. The core is never
 /// re-entered: submitted work is queued and proposed at the end of the event loop iteration.
 final class Group {
-  private struct Request {
-    var body: ByteSlice
-    var frame: ByteSlice?
-  }
-
   private struct Applied {
     var slot: Slot
     var payload: EntryPayload
@@ -28,7 +23,7 @@ final class Group {
   var heldUntil: UInt64 = 0
   var isHeld: Bool { heldUntil > reactor.now.nanoseconds }
   private let guardedCore: Guarded<Paxos>
-  private(set) var core: Paxos {
+  var core: Paxos {
     @inline(__always) _read { yield guardedCore.value }
     @inline(__always) _modify { yield &guardedCore.value }
   }
@@ -36,9 +31,9 @@ final class Group {
   /// The machine, if it can prefetch.
   private(set) var warming: (any WarmingMachine)?
   /// The machine, if it limits the size of its state.
-  private var bounded: (any BoundedMachine)?
+  private(set) var bounded: (any BoundedMachine)?
   /// The machine, if it removes expired keys incrementally.
-  private var expiring: (any ExpiringMachine)?
+  private(set) var expiring: (any ExpiringMachine)?
   /// The machine, if it can halt.
   private var halting: (any HaltingMachine)?
   /// The machine, if it announces what it applies.
@@ -51,7 +46,7 @@ final class Group {
   let cluster: UInt64
   let reactor: Reactor
   private let payloads: PayloadPool
-  private let provider: EntryProvider
+  let provider: EntryProvider
   /// Both are set if the machine holds an app's typed state.
   private let history: AppHistory?
   private(set) var app: (any AppMachine)?
@@ -74,45 +69,29 @@ final class Group {
     let known = host.time
     return Int((logClock.time(known, at: reactor.now) - known) / 1000)
   }
-  private let effects = Guarded([Effect]())
-  private var isRunningEffects = false
-  private var held: [(token: UInt64, message: Message, to: NodeID)] = []
-  private var durable: UInt64 = 0
+  let effects = Guarded([Effect]())
+  var isRunningEffects = false
+  var held: [(token: UInt64, message: Message, to: NodeID)] = []
+  var durable: UInt64 = 0
   var reply = Reply()
   /// The promised ballot when the replica was created.
-  private let promisedAtStart: Ballot
+  let promisedAtStart: Ballot
   /// Set from an audit's verdict against this replica until its state is replaced.
   private(set) var rebuild: StateRebuild?
   /// Set while the replica has no state: the local events that the core gets afterwards.
   private var deferredEvents: [Event]?
   /// When this node last was a member or knew a leader, which implies that it is treated as one.
-  private var heardAt: UInt64 = 0
+  var heardAt: UInt64 = 0
   /// When this node last knew of a leader.
   private(set) var ledAt: UInt64 = 0
 
   /// Requests to propose at the end of the loop iteration.
-  private var incoming: Deque<Request> = []
+  var incoming: ProposalQueue
   /// The payloads of applied entries, which are recycled when the core releases their slots.
   private var applied: Deque<Applied> = []
-  private var proposedAt: UInt64 = 0
+  var proposedAt: UInt64 = 0
   var queries = Queries()
-  private var expiry = ExpiryPacer()
-
-  /// An entry takes no more requests at this size, in bytes.
-  private static let entryBytesTarget: Int = 1 << 20
-  /// A larger request gets its own entry, because merging it would copy it.
-  private static let joinedBytesMax = KeptCommand.byteCountMin
-  /// Below this size, in bytes, applying an entry costs less than the system call of an early
-  /// write.
-  private static let overtakenBytesMin = 1024
-  /// Requests of this size together are worth an entry.
-  private static let smallEntryBytes = 4096
-  /// The most messages that wait for a log write.
-  private static let heldMax = 4096
-  /// A non-member that hears of no leader for this long, in nanoseconds, drops its replica.
-  static let silenceMax: UInt64 = 5_000_000_000
-  /// How long expired state may remain in a group without writes, in milliseconds.
-  private static let expiryDelay: UInt64 = 500
+  var expiry = ExpiryPacer()
 
   init(
     _ configuration: GroupConfiguration, index: Int, recovered: RecoveredState,
@@ -125,6 +104,7 @@ final class Group {
     self.cluster = host.cluster
     self.reactor = host.reactor
     payloads = host.payloads
+    incoming = ProposalQueue(host: host)
     provider = EntryProvider(group: id, index: index, host: host)
     history = recovered.history
     machine = recovered.machine
@@ -175,7 +155,7 @@ final class Group {
   @inline(never) var leads: Bool { core.role == .leader }
 
   /// For the per-request paths. A read through `core` may first copy all of it.
-  @inline(__always) private func withCore<Value>(_ body: (inout Paxos) -> Value) -> Value {
+  @inline(__always) func withCore<Value>(_ body: (inout Paxos) -> Value) -> Value {
     body(&guardedCore.value)
   }
 
@@ -241,53 +221,9 @@ final class Group {
     core.discountStall(of: node, lasting: duration, at: reactor.now.nanoseconds)
   }
 
-  /// Adds empty entries while expired keys wait to be removed, however busy the group is; false if
-  /// none do.
-  private func drainExpired() -> Bool {
-    let hasBacklog = expiring?.hasExpiryBacklog ?? false
-    let count = expiry.entriesDue(hasBacklog: hasBacklog, commit: core.commit, last: core.last)
-    for _ in 0..<count where core.canPropose { proposeEmpty() }
-    return hasBacklog
-  }
-
-  /// Advances log time with an empty entry if something in the machine expired a while ago; false
-  /// if nothing did.
-  ///
-  /// State expires only as entries are applied, a bounded amount with each. Without writes, or when
-  /// much expires between few entries, empty entries have to do it.
-  @discardableResult
-  func expireIfDue() -> Bool {
-    guard leads, let deadline = machine.nextDeadline, !isHeld else { return false }
-    let time = time
-    // Whatever the last entry left over is due one millisecond after it.
-    guard deadline <= logTime + 1 ? logTime < time : deadline + Self.expiryDelay <= time else {
-      return false
-    }
-    advanceLog()
-    return true
-  }
-
   /// Whether requests or queries are pending.
   var hasWork: Bool {
     !incoming.isEmpty || !queries.isEmpty
-  }
-
-  /// Everything persisted up to `token` is durable.
-  func logged(_ token: UInt64) {
-    precondition(token >= durable, "durability is reported in order")
-    durable = token
-    step(.persisted(token: token))
-    if held.isEmpty { return }
-    var kept = 0
-    for position in held.indices {
-      if held[position].token <= durable {
-        transmit(held[position].message, to: held[position].to)
-      } else {
-        held[kept] = held[position]
-        kept += 1
-      }
-    }
-    held.removeSubrange(kept...)
   }
 
   /// The replica's current state outside the machine, for a snapshot.
@@ -343,303 +279,12 @@ final class Group {
     if let unused = ended.machine { host.retired.add(unused) }
     host.stateRebuilt(index)
   }
-
-  /// Appends the accepted but undecided entries to the log again, so that older segments can go.
-  func relogUndecided() {
-    for entry in core.undecided { log(entry, token: 0) }
-  }
-
-  /// Proposes a membership change.
-  func propose(members: [Member]) throws(PaxosError) {
-    wake()
-    _ = try core.propose(membership: members, into: &effects.value)
-    runEffects()
-  }
-
-  /// Proposes a `VersionEntry`; false if that is not possible now.
-  func propose(appVersion: Int) -> Bool {
-    wake()
-    guard core.canPropose else { return false }
-    proposeEmpty(extra: VersionEntry.extra(appVersion))
-    return true
-  }
-
-  /// Starts a leadership transfer.
-  func transferLeadership(to node: NodeID) throws(PaxosError) {
-    wake()
-    try core.transferLeadership(to: node, into: &effects.value)
-    runEffects()
-  }
-
-  /// Steps down and tells another voter to start an election at once (TimeoutNow).
-  func abdicate() {
-    wake()
-    core.abdicate(into: &effects.value)
-    runEffects()
-  }
-
-  /// Sets the preferred leader, which may be this node.
-  func favour(_ node: NodeID?) { core.favourite = node }
-
-  /// Whether the replica knows less than it did when this node last dropped the group.
-  ///
-  /// The entries that it had accepted are gone, so it does not vote until it has all of them back
-  /// as decided. Meanwhile it accepts entries and fetches missing ones.
-  var isVotingSuspended: Bool { core.hasForgotten }
-
-  /// Whether a leader's message comes from a node that cannot lead this group, such as one that
-  /// lost its folder and founded a group of its own. A member's folder changes only by a decision,
-  /// which that member knows. So a leader that has decided no more than this node must have a
-  /// folder that is known here.
-  private func isOfAnotherGroup(
-    _ message: Message, from peer: NodeID, _ incarnation: UInt64
-  ) -> Bool {
-    let commit: Slot
-    switch message {
-    case .accept(let entry): commit = entry.commit
-    case .heartbeat(_, let decided, _, _), .quiesce(_, let decided): commit = decided
-    default: return false
-    }
-    return commit <= core.commit
-      && !core.schedule.has(peer) { $0.incarnation == 0 || $0.incarnation == incarnation }
-      && core.schedule.has(peer)
-  }
-
-  /// Handles a peer's Paxos message.
-  func received(_ message: Message, from peer: NodeID, incarnation: UInt64) {
-    if isOfAnotherGroup(message, from: peer, incarnation) { return }
-    if isVotingSuspended {
-      switch message {
-      case .prepare, .stand, .quiesce: return
-      // Entries must not overtake the snapshot that replaces a diverged state.
-      case .learn where host.isReceivingSnapshot(index): return
-      // It may have forgotten that it is a member, and must not leave while it catches up.
-      case .canvass(let commit, _) where commit >= core.forgotten:
-        heardAt = reactor.now.nanoseconds
-      case .audit(let ballot, let slot, _, _) where ballot > promisedAtStart:
-        // The leader was elected without this node's vote, so it has applied everything that this
-        // node's forgotten votes may have decided.
-        core.forgotten = min(core.forgotten, slot)
-      default: break
-      }
-    }
-    step(.received(message, from: peer, incarnation: incarnation))
-  }
-
-  /// Whether this node is no longer a member, as far as it knows at `now`.
-  ///
-  /// A node that is joining or rejoining replays memberships that exclude it, but hears from a
-  /// leader meanwhile.
-  func hasLeft(now: UInt64) -> Bool {
-    // Its vote may be needed until the change is in force.
-    if !isExcluded || core.schedule.next != nil { heardAt = now }
-    return now - heardAt > Self.silenceMax
-  }
-
-  /// Whether this node is not in the newest membership and knows no leader, so will not learn of
-  /// one.
-  var isExcluded: Bool {
-    leader == nil && !core.schedule.newest.members.contains(where: isSelf)
-  }
-
-  func isSelf(_ member: Member) -> Bool { member.id == node }
-
-  /// Queues a request to be proposed; false if this node does not lead.
-  ///
-  /// `frame`, if given, is the body preceded by 128 free bytes that nothing else uses.
-  func lead(_ body: ByteSlice, frame: ByteSlice?) -> Bool {
-    guard leads else { return false }
-    incoming.append(Request(body: body, frame: frame))
-    return true
-  }
-
-  /// Proposes the queued requests, unless they are held for a larger batch, and starts to confirm
-  /// the queries.
-  ///
-  /// - Parameter commitWait: See `CommitWait`.
-  func iterationEnding(isBatching: Bool, commitWait: UInt64, now: UInt64) {
-    if !isBatching, now >= heldUntil, !incoming.isEmpty || !queries.overdue.isEmpty {
-      if now < proposedAt + commitWait, queries.overdue.isEmpty, awaitsCommit {
-        host.scheduleIteration(within: commitWait)
-      } else {
-        proposedAt = now
-        wake()
-        propose()
-      }
-    }
-    confirmQueries()
-  }
-
-  /// Whether an entry is in flight, and the queued requests are too small to be worth another.
-  private var awaitsCommit: Bool {
-    guard withCore({ $0.last > $0.commit }) else { return false }
-    var byteCount = 0
-    return incoming.indices.allSatisfy { index in
-      byteCount += incoming[index].body.byteCount
-      return byteCount < Self.smallEntryBytes
-    }
-  }
-
-  private func propose() {
-    while !incoming.isEmpty && core.canPropose {
-      guard let payload = nextPayload() else { return }
-      guard core.propose(payload, into: &effects.value) != nil else {
-        preconditionFailure("a core that can propose refused to")
-      }
-      runEffects()
-    }
-    if let overdue = queries.overdue.last, logTime < overdue.until, core.canPropose,
-      core.last == core.commit
-    {
-      // No entry in flight would advance log time, so an empty one has to.
-      proposeEmpty()
-    }
-  }
-
-  private func proposeEmpty(extra: UInt64 = 0) {
-    let payload = EntryPayload.empty(
-      time: max(time, queries.overdue.last?.until ?? 0), extra: extra,
-      cluster: cluster, pool: reactor.pool)
-    _ = core.propose(payload, into: &effects.value)
-    runEffects()
-  }
-
-  /// Makes an entry of as many incoming requests as fit; `nil` when memory is short.
-  private func nextPayload() -> EntryPayload? {
-    let (time, extra) = (time, bounded?.stateBytesMax ?? 0)
-    if let frame = incoming[0].frame, incoming.count == 1 || isLarge(incoming[0].body) {
-      incoming.removeFirst()
-      return payloads.make(
-        .init(unsealed: frame, count: 1, time: time, extra: extra, cluster: cluster))
-    }
-    var count = 0
-    var size = WireHeader.byteCount
-    while count < incoming.count,
-      count == 0
-        || size + incoming[count].body.byteCount <= Self.entryBytesTarget
-          && !isLarge(incoming[count].body)
-    {
-      size += incoming[count].body.byteCount
-      count += 1
-    }
-    guard let frame = try? host.arena.allocate(size).slice(0..<size) else { return nil }
-    var offset = WireHeader.byteCount
-    for _ in 0..<count {
-      let body = incoming.removeFirst().body
-      frame.write(body.span, at: offset)
-      offset += body.byteCount
-    }
-    host.copied(size - WireHeader.byteCount)
-    return payloads.make(
-      .init(unsealed: frame, count: count, time: time, extra: extra, cluster: cluster))
-  }
-
-  private func isLarge(_ body: ByteSlice) -> Bool { body.byteCount >= Self.joinedBytesMax }
-
-  // MARK: Effects
-
-  private func runEffects() {
-    // An effect's handler may cause another event, whose effects are appended and run in order.
-    if isRunningEffects { return }
-    isRunningEffects = true
-    defer { isRunningEffects = false }
-    var position = 0
-    while position < effects.value.count {
-      // Moved out, because a copy would retain and release its payload.
-      switch exchange(&effects.value[position], with: .readRefused(id: 0)) {
-      case .persistPromise(let ballot, let token):
-        host.log.append(promise: ballot, group: index, token: token)
-      case .persistEntry(let entry, let token): log(entry, token: token)
-      case .send(let message, let peer, let after):
-        if let after, after > durable {
-          // A full disk may hold the log up for days, and Paxos tolerates lost messages.
-          if held.count == Self.heldMax { held.removeFirst(Self.heldMax / 2) }
-          held.append((after, message, peer))
-        } else {
-          transmit(message, to: peer)
-        }
-      case .apply(let entry): apply(entry)
-      case .provide(let peer, let from, let through):
-        provide(peer, from: from, through: through)
-      case .provideSnapshot(let peer):
-        if !repair(peer, from: core.compacted) { host.offerSnapshot(index, to: peer) }
-      case .stateDiffers(let slot, let isOutvoted):
-        if isOutvoted {
-          rebuild = StateRebuild(after: core.applied, history: history)
-          history?.forget(index)
-        }
-        host.stateDiffers(index, after: slot, isOutvoted: isOutvoted)
-      case .readReady(let id): complete(read: id)
-      case .readRefused(let id): redirect(id)
-      case .roleChanged(let role, _, _): changed(role)
-      case .membershipChanged(let membership, _):
-        host.membershipChanged(index, membership)
-      }
-      position += 1
-    }
-    if position > 0 { effects.value.removeAll(keepingCapacity: true) }
-    recyclePayloads()
-  }
-
-  private func recyclePayloads() {
-    let released = withCore { $0.released }
-    while !applied.isEmpty, applied[0].slot <= released {
-      var payload = applied.removeFirst().payload
-      payloads.recycle(&payload)
-    }
-  }
-
-  private func provide(_ peer: NodeID, from: Slot, through: Slot) {
-    if app != nil, from == 1, appliedSlot > 0 {
-      return host.offerFirstSnapshot(index, through: appliedSlot, to: peer)
-    }
-    if !repair(peer, from: from) { provider.provide(peer, from: from, through: through) }
-  }
-
-  /// Offers a snapshot to a peer that would otherwise replay the slot in which it diverged.
-  private func repair(_ peer: NodeID, from: Slot) -> Bool {
-    guard let slot = core.divergence(of: peer), from <= slot else { return false }
-    return host.offerSnapshot(index, to: peer, covering: slot)
-  }
-
-  /// A follower learns from each entry that the previous one is decided. The leader waits for the
-  /// new entry's write, and nobody waits for the old one to be applied. So the write starts first,
-  /// and the old entry is applied while the disk works.
-  private func writeBeforeApplying() {
-    guard !isRunningEffects, effects.value.count == 2, case .apply(let decided) = effects.value[0],
-      case .persistEntry(let entry, let token) = effects.value[1],
-      decided.payload.byteCount >= Self.overtakenBytesMin, host.isLastAppend
-    else { return }
-    effects.value.removeLast()
-    log(entry, token: token)
-    host.log.flush()
-    reactor.submit()
-  }
-
-  private func log(_ entry: Entry, token: UInt64) {
-    host.log.append(
-      entry: frame(of: entry), slot: entry.slot, ballot: entry.ballot, group: index, token: token)
-  }
-
-  private func changed(_ role: Role) {
-    if role != .leader {
-      // The forwarders will resend these to the next leader.
-      for request in incoming {
-        guard let header = RequestHeader(request.body.span) else { continue }
-        host.complete(
-          .notLeader(leader: core.leader), to: NodeID(rawValue: header.origin), group: index)
-      }
-      incoming.removeAll()
-      redirectQueries()
-    }
-    host.leaderChanged(index)
-  }
 }
 
 // MARK: - Applying
 
 extension Group {
-  private func apply(_ entry: Entry) {
+  func apply(_ entry: Entry) {
     let payload = entry.payload as! EntryPayload
     applied.append(Applied(slot: entry.slot, payload: payload))
     announcing?.isAnnouncing = payload.isOwn
@@ -659,6 +304,14 @@ extension Group {
     host.noteDecision(isLeading: leads)
     noteState(after: entry.slot)
     completeOverdue()
+  }
+
+  func recyclePayloads() {
+    let released = withCore { $0.released }
+    while !applied.isEmpty, applied[0].slot <= released {
+      var payload = applied.removeFirst().payload
+      payloads.recycle(&payload)
+    }
   }
 
   private func respond(to request: RequestHeader, _ verdict: SessionTable.Verdict) {
@@ -689,6 +342,11 @@ extension Group {
 // MARK: - Rebuilding an outvoted state
 
 extension Group {
+  func beginRebuild() {
+    rebuild = StateRebuild(after: core.applied, history: history)
+    history?.forget(index)
+  }
+
   /// Begins to replay the log on a peer's snapshot, which must be durable.
   func rebuild(from state: SnapshotAssembly.State, after slot: Slot) {
     rebuild?.begin(with: state, after: slot)
@@ -710,12 +368,5 @@ extension Group {
     core.replaceState()
     noteState(after: appliedSlot)
     runEffects()
-  }
-
-  /// Adds an empty entry if this node leads and the group is idle.
-  func advanceLog() {
-    guard leads else { return }
-    wake()
-    if core.canPropose, core.last == core.commit { proposeEmpty() }
   }
 }

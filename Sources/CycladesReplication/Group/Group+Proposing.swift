@@ -1,0 +1,113 @@
+import CycladesPaxos
+import CycladesTransport
+
+// What a leader proposes: requests, changes of members and versions, and empty entries.
+
+extension Group {
+  /// How long expired state may remain in a group without writes, in milliseconds.
+  private static let expiryDelay: UInt64 = 500
+
+  /// Queues a request to be proposed; false if this node does not lead.
+  ///
+  /// `frame`, if given, is the body preceded by 128 free bytes that nothing else uses.
+  func lead(_ body: ByteSlice, frame: ByteSlice?) -> Bool {
+    guard leads else { return false }
+    incoming.append(body, frame: frame)
+    return true
+  }
+
+  /// Proposes the queued requests, unless they are held for a larger batch, and starts to confirm
+  /// the queries.
+  ///
+  /// - Parameter commitWait: See `CommitWait`.
+  func iterationEnding(isBatching: Bool, commitWait: UInt64, now: UInt64) {
+    if !isBatching, now >= heldUntil, !incoming.isEmpty || !queries.overdue.isEmpty {
+      if now < proposedAt + commitWait, queries.overdue.isEmpty, awaitsCommit {
+        host.scheduleIteration(within: commitWait)
+      } else {
+        proposedAt = now
+        wake()
+        propose()
+      }
+    }
+    confirmQueries()
+  }
+
+  /// Whether an entry is in flight, and the queued requests are too small to be worth another.
+  private var awaitsCommit: Bool {
+    withCore { $0.last > $0.commit } && incoming.isSmall
+  }
+
+  private func propose() {
+    while !incoming.isEmpty && core.canPropose {
+      let extra = bounded?.stateBytesMax ?? 0
+      guard let payload = incoming.nextPayload(time: time, extra: extra) else { return }
+      guard core.propose(payload, into: &effects.value) != nil else {
+        preconditionFailure("a core that can propose refused to")
+      }
+      runEffects()
+    }
+    if let overdue = queries.overdue.last, logTime < overdue.until, core.canPropose,
+      core.last == core.commit
+    {
+      // No entry in flight would advance log time, so an empty one has to.
+      proposeEmpty()
+    }
+  }
+
+  private func proposeEmpty(extra: UInt64 = 0) {
+    let payload = EntryPayload.empty(
+      time: max(time, queries.overdue.last?.until ?? 0), extra: extra,
+      cluster: cluster, pool: reactor.pool)
+    _ = core.propose(payload, into: &effects.value)
+    runEffects()
+  }
+
+  /// Proposes a membership change.
+  func propose(members: [Member]) throws(PaxosError) {
+    wake()
+    _ = try core.propose(membership: members, into: &effects.value)
+    runEffects()
+  }
+
+  /// Proposes a `VersionEntry`; false if that is not possible now.
+  func propose(appVersion: Int) -> Bool {
+    wake()
+    guard core.canPropose else { return false }
+    proposeEmpty(extra: VersionEntry.extra(appVersion))
+    return true
+  }
+
+  /// Adds empty entries while expired keys wait to be removed, however busy the group is; false if
+  /// none do.
+  func drainExpired() -> Bool {
+    let hasBacklog = expiring?.hasExpiryBacklog ?? false
+    let count = expiry.entriesDue(hasBacklog: hasBacklog, commit: core.commit, last: core.last)
+    for _ in 0..<count where core.canPropose { proposeEmpty() }
+    return hasBacklog
+  }
+
+  /// Advances log time with an empty entry if something in the machine expired a while ago; false
+  /// if nothing did.
+  ///
+  /// State expires only as entries are applied, a bounded amount with each. Without writes, or when
+  /// much expires between few entries, empty entries have to do it.
+  @discardableResult
+  func expireIfDue() -> Bool {
+    guard leads, let deadline = machine.nextDeadline, !isHeld else { return false }
+    let time = time
+    // Whatever the last entry left over is due one millisecond after it.
+    guard deadline <= logTime + 1 ? logTime < time : deadline + Self.expiryDelay <= time else {
+      return false
+    }
+    advanceLog()
+    return true
+  }
+
+  /// Adds an empty entry if this node leads and the group is idle.
+  func advanceLog() {
+    guard leads else { return }
+    wake()
+    if core.canPropose, core.last == core.commit { proposeEmpty() }
+  }
+}

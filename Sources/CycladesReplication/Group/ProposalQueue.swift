@@ -1,0 +1,79 @@
+import CycladesPaxos
+import CycladesTransport
+internal import DequeModule
+
+/// The requests that a leader has not proposed yet, which it batches into entries.
+struct ProposalQueue {
+  private struct Request {
+    var body: ByteSlice
+    var frame: ByteSlice?
+  }
+
+  private var requests: Deque<Request> = []
+  private unowned let host: any GroupHost
+  private let cluster: UInt64
+  private let payloads: PayloadPool
+
+  /// An entry takes no more requests at this size, in bytes.
+  private static let entryBytesTarget: Int = 1 << 20
+  /// A larger request gets its own entry, because merging it would copy it.
+  private static let joinedBytesMax = KeptCommand.byteCountMin
+  /// Requests of this size together are worth an entry.
+  private static let smallEntryBytes = 4096
+
+  init(host: any GroupHost) {
+    self.host = host
+    cluster = host.cluster
+    payloads = host.payloads
+  }
+
+  var isEmpty: Bool { requests.isEmpty }
+
+  /// Whether the requests are too small to be worth an entry.
+  var isSmall: Bool {
+    var byteCount = 0
+    return requests.indices.allSatisfy { index in
+      byteCount += requests[index].body.byteCount
+      return byteCount < Self.smallEntryBytes
+    }
+  }
+
+  var bodies: [ByteSlice] { requests.map(\.body) }
+
+  mutating func append(_ body: ByteSlice, frame: ByteSlice?) {
+    requests.append(Request(body: body, frame: frame))
+  }
+
+  mutating func removeAll() { requests.removeAll() }
+
+  /// Makes an entry of as many requests as fit; `nil` when memory is short.
+  mutating func nextPayload(time: UInt64, extra: UInt64) -> EntryPayload? {
+    if let frame = requests[0].frame, requests.count == 1 || isLarge(requests[0].body) {
+      requests.removeFirst()
+      return payloads.make(
+        .init(unsealed: frame, count: 1, time: time, extra: extra, cluster: cluster))
+    }
+    var count = 0
+    var size = WireHeader.byteCount
+    while count < requests.count,
+      count == 0
+        || size + requests[count].body.byteCount <= Self.entryBytesTarget
+          && !isLarge(requests[count].body)
+    {
+      size += requests[count].body.byteCount
+      count += 1
+    }
+    guard let frame = try? host.arena.allocate(size).slice(0..<size) else { return nil }
+    var offset = WireHeader.byteCount
+    for _ in 0..<count {
+      let body = requests.removeFirst().body
+      frame.write(body.span, at: offset)
+      offset += body.byteCount
+    }
+    host.copied(size - WireHeader.byteCount)
+    return payloads.make(
+      .init(unsealed: frame, count: count, time: time, extra: extra, cluster: cluster))
+  }
+
+  private func isLarge(_ body: ByteSlice) -> Bool { body.byteCount >= Self.joinedBytesMax }
+}
