@@ -5,7 +5,7 @@ import random
 import subprocess
 
 from harness import Node, wait_for
-from support import CYCLADES, JobTest, parse, table, table
+from support import CYCLADES, JobTest, parse, table
 
 SALES = "city,item,amount\nOslo,a,10.50\nBern,b,NA\nOslo,b,4.00\nOslo,a,2\nRome,=1+1,-3\n"
 

@@ -64,12 +64,13 @@ internal import CycladesReplication
 
   /// Writes the first or the last columns of all rows of a batch, and returns where each row ends.
   func write(
-    _ values: [cyc_column], areLast: Bool, of batch: Batch, into text: inout cyc_bytes
+    _ values: [cyc_column], areLast: Bool, of batch: UnsafeMutablePointer<cyc_batch>,
+    into text: inout cyc_bytes
   ) -> [Int] {
     let width = unsafe values.count
-    var ends = [Int](repeating: 0, count: batch.count)
+    var ends = [Int](repeating: 0, count: unsafe Int(batch.pointee.count))
     unsafe cyc_write_rows(
-      batch.raw, values, formats.baseAddress, UInt32(areLast ? columns.count - width : 0),
+      batch, values, formats.baseAddress, UInt32(areLast ? columns.count - width : 0),
       UInt32(width), areLast, &text, &ends)
     return ends
   }

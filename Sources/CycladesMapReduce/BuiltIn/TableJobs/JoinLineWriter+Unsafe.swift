@@ -90,7 +90,7 @@ internal import CCycladesColumns
   func print() throws {
     guard offsets.count <= count else { return }
     offsets += try unsafe writer.write(
-      packed.takeColumns(areText: true), areLast: areLast, of: packed.batch, into: &text)
+      packed.takeColumns(areText: true), areLast: areLast, of: packed.batch.raw, into: &text)
   }
 
   @inline(__always) func write(_ row: Int, into out: inout ByteWriter) {
