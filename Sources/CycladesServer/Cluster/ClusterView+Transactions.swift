@@ -1,8 +1,10 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
 extension ClusterView: TransactionHost {
+  var node: UInt32 { id.rawValue }
   var time: UInt64 { host.time }
   var now: Instant { reactor.now }
 

@@ -37,8 +37,8 @@ final class ClusterView {
   private(set) var hasTransactions = false
   /// The same for version 6.
   private(set) var hasInteractiveTransactions = false
-  /// The same for version 7.
-  private(set) var hasIdentifiedReads = false
+  /// The highest version that the cluster is known to have.
+  private(set) var version = ClusterVersion.v1
   /// Whether the plain port treats all shards as one server. That holds from the start, unless the
   /// cluster turns out to be older: commands across shards wait for the version.
   private(set) var isOneKeyspace = false
@@ -198,7 +198,7 @@ final class ClusterView {
   func note(_ version: ClusterVersion, mayHaveTransactions: Bool) {
     hasTransactions = hasTransactions || version.has(.transactions)
     if version.has(.interactiveTransactions) { hasInteractiveTransactions = true }
-    if version.has(.identifiedReads) { hasIdentifiedReads = true }
+    self.version = max(self.version, version)
     isOneKeyspace = hasTransactions || mayHaveTransactions
     table.shardsAdaptCursors = isOneKeyspace
   }

@@ -83,7 +83,7 @@ final class VersionUpgrader {
     if let foundedAt { awaitFounders(since: foundedAt) }
     let isHoldingWrites = gate.isHolding(for: Self.holdID)
     var isBusy = foundedAt != nil || isHoldingWrites
-    if !cluster.hasIdentifiedReads {
+    if cluster.version < .latest {
       cluster.note(cluster.map?.version ?? .v1, mayHaveTransactions: mayHaveTransactions)
       isBusy = isBusy || cluster.isOneKeyspace && !cluster.hasTransactions
     }

@@ -31,6 +31,7 @@ final class StoreNode {
   let tracking: Tracking
   let scripts: Scripts
   let transactions: Transactions
+  let lockGrants: LockGrants
   let blocking: Blocking
   let exports: ShardExports
   let saves: Saves
@@ -104,6 +105,7 @@ final class StoreNode {
     transactions = Transactions(
       clients, admission: admission, router: router, scripts: scripts, tracking: tracking,
       runner: commands)
+    lockGrants = LockGrants(cluster, siblings: Siblings(siblings) { $0.lockGrants })
     blocking = Blocking(clients, router: router, siblings: Siblings(siblings) { $0.blocking })
     exports = ShardExports(
       clients, admission: admission, router: router, siblings: Siblings(siblings) { $0.exports })
@@ -119,7 +121,7 @@ final class StoreNode {
       CertificateWatcher(cluster), memory,
       keyspaceEvents, pubSub,
       tracking, directory, scripts.window, transactions, transactions.reservations, router,
-      blocking, exports, saves,
+      blocking, lockGrants, exports, saves,
       dumpTransfers, TransactionUpkeep(cluster, gate: admission), MapFollower(cluster),
       ShardScaler(cluster, traffic: statistics.traffic, memory: memory), waitLog,
     ]

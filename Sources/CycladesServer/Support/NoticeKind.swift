@@ -42,6 +42,8 @@ enum NoticeKind: UInt8 {
   case watchReservation = 0x73
   /// A node's eviction lags behind the writes, or no longer does.
   case evictionLag = 0x74
+  /// The turn of a transaction has come in a lock queue.
+  case lockGrant = 0x75
 
   /// The kind of a notice; `nil` if it is empty or of an unknown kind.
   init?(of notice: RawSpan) {

@@ -38,6 +38,16 @@ struct RandomPrograms {
   private static let runsCommands =
     "local replies = {} for i, line in ipairs(ARGV) do local words = {} for word in line:gmatch('%S+') do words[#words + 1] = word end replies[i] = redis.pcall(unpack(words)) end return replies"
 
+  private static let takesJob =
+    "local id = redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2]) return redis.call('HINCRBY', 'job' .. id, 'attempts', id)"
+  private static let locksInTurn =
+    "local n = redis.call('INCR', ARGV[1]) return n == redis.call('INCRBY', 'copy' .. n, n) and n > 0 and redis.call('INCR', ARGV[2])"
+
+  private static let tellsTime =
+    "local time = redis.call('TIME') redis.call('INCR', KEYS[1]) redis.call('INCR', 'bucket') return time[1] * 1000000 + time[2]"
+  private static let movesDueJobs =
+    "for i = 1, ARGV[1] do redis.call('ZADD', 'due', i, i * i) end while true do local job = redis.call('ZRANGE', 'due', 0, 0)[1] if not job then return 0 end redis.call('ZREM', 'due', job) redis.call('LPUSH', 'queue' .. job % 4, job) end"
+
   init(seed: UInt64) { random = SplitMix(seed: seed) }
 
   private mutating func command() -> [String] {
@@ -89,6 +99,42 @@ struct RandomPrograms {
       "SET", "s\(random.index(below: Self.keysPerType))", "\(random.index(below: 1000))",
     ])
     return (commands.map { pack([$0], isWrapped: $0[0] == "EVAL") }, commands)
+  }
+
+  /// A program that conflicts with most others of its kind.
+  mutating func nextOnHotKeys() -> (packed: [[UInt8]], words: [[String]]) {
+    let keys = random.chance(500) ? ["a", "b"] : ["b", "a"]
+    let commands =
+      switch Script.isSupported ? random.index(below: 4) : 0 {
+      case 0: keys.map { ["INCR", $0] }
+      case 1: [["EVAL", Self.locksInTurn, "0"] + keys]
+      default: [["EVAL", Self.takesJob, "2"] + keys]
+      }
+    return ([pack(commands)], commands)
+  }
+
+  /// A script that replies with its time, and writes a key that all of its kind share.
+  mutating func nextWithTime() -> (packed: [[UInt8]], words: [[String]]) {
+    let user = "user\(random.index(below: 8))"
+    let keys = [["bucket"], [user], [user, "bucket"]][random.index(below: 3)]
+    let commands = [["EVAL", Self.tellsTime, "\(keys.count)"] + keys]
+    return ([pack(commands)], commands)
+  }
+
+  /// A script with a loop of calls, each of which depends on the last.
+  func loop(count: Int) -> (packed: [[UInt8]], words: [[String]]) {
+    let commands = [["EVAL", Self.movesDueJobs, "1", "due", "\(count)"]]
+    return ([pack(commands)], commands)
+  }
+
+  /// A read that combines two sorted sets, or a transaction that changes both.
+  mutating func nextOnPair(isRead: Bool) -> (packed: [[UInt8]], words: [[String]]) {
+    let keys = random.chance(500) ? ["{a}z", "{b}z"] : ["{b}z", "{a}z"]
+    let member = "\(random.index(below: 6))"
+    let commands =
+      isRead
+      ? [["ZUNION", "2"] + keys + ["WITHSCORES"]] : keys.map { ["ZINCRBY", $0, "1", member] }
+    return ([pack(commands, isWrapped: false)], commands)
   }
 
   /// A single command with keys is no transaction.

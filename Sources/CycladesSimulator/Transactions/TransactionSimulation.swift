@@ -9,12 +9,16 @@ internal import CycladesTransport
 /// Steps are delayed, lost, or lose their replies. Coordinators pause and die, and replicas are
 /// restored from snapshots. A single shard runs each transaction at the moment of its decision, and
 /// must give the same replies and end with the same data.
+///
+/// Every fourth seed has many coordinators on two hot keys, and checks that waiting costs neither
+/// attempts nor idle time. Another fourth coordinates as cluster version 6 does.
 package final class TransactionSimulation {
   /// A coordinator with one transaction at a time, and its links to the shards.
   private final class Node: TransactionHost {
     unowned let world: TransactionSimulation
     var coordinator: TransactionCoordinator!
     var table: SlotTable
+    let node: UInt32
     var request: Request?
     var isDead = false
     /// When its last step arrives at each shard, and when its pause ends.
@@ -22,6 +26,7 @@ package final class TransactionSimulation {
     var pausedUntil: UInt64 = 0
 
     init(_ world: TransactionSimulation) {
+      node = UInt32(world.nodes.count)
       (self.world, table) = (world, SlotTable(foundingCount: world.shards.count))
       coordinator = TransactionCoordinator(
         self, id: world.random.next(), timeout: .seconds(10), plantedBug: world.bug)
@@ -30,7 +35,7 @@ package final class TransactionSimulation {
     var time: UInt64 { world.time }
     var now: Instant { Instant(nanoseconds: world.microseconds * 1000) }
     var hasInteractiveTransactions: Bool { true }
-    var hasIdentifiedReads: Bool { true }
+    var version: ClusterVersion { world.version }
     func isReachable(_ shard: Int) -> Bool { true }
     func refreshTable(keeping patterns: [[UInt8]]) {
       if !patterns.isEmpty { table.keptPatterns = patterns }
@@ -52,19 +57,32 @@ package final class TransactionSimulation {
   }
 
   private final class Request {
+    enum Kind: Equatable {
+      case transaction, pipeline, read, time
+      case loop(runsBefore: Int)
+    }
+
     let program: (packed: [[UInt8]], words: [[String]])
-    let isPipeline: Bool
+    let kind: Kind
+    /// Of a read, the single shard's replies at all moments since it began.
+    var possible: Set<[UInt8]> = []
+    /// The reply of a script that tells its time.
+    var time: Int?
     /// The single shard's reply, once it has committed.
     var expected: [UInt8]?
     var isRefused = false
 
-    init(_ programs: inout RandomPrograms, isPipeline: Bool) {
-      self.isPipeline = isPipeline
-      program = isPipeline ? programs.nextPipeline() : programs.next()
+    init(_ program: (packed: [[UInt8]], words: [[String]]), _ kind: Kind = .transaction) {
+      self.program = program
+      self.kind = kind
     }
+
+    var isPipeline: Bool { kind == .pipeline }
   }
 
   private let bug: TransactionBug?
+  private let version: ClusterVersion
+  private let hasHotKeys: Bool
   private var random: SplitMix
   private var programs: RandomPrograms
   /// Two replicas of each, and the length of its log.
@@ -79,6 +97,19 @@ package final class TransactionSimulation {
   private var faultRate = 0
   private var pipelineRate: UInt64 = 0
   private var failure: String?
+  private var lastReplyAt: UInt64 = 0
+  /// Whether it also has unlogged reads, scripts that tell their time, and a long loop.
+  private let hasAllKinds: Bool
+  /// Those scripts, in the order of their decisions.
+  private var timed: [Request] = []
+
+  private static let loopLength = 80
+
+  /// Averages per transaction on hot keys, without faults.
+  private static let conflictsMax = 3
+  private static let microsecondsMax = 30_000
+
+  private var checksProgress: Bool { hasHotKeys && faultRate == 0 }
 
   private var time: UInt64 { 1_700_000_000_000 + microseconds / 1000 }
 
@@ -100,6 +131,9 @@ package final class TransactionSimulation {
 
   private init(seed: UInt64, bug: TransactionBug?) {
     (self.bug, random, programs) = (bug, SplitMix(seed: seed), RandomPrograms(seed: seed &* 31))
+    version = seed % 4 == 3 ? .v6 : .latest
+    hasHotKeys = seed % 4 == 0
+    hasAllKinds = seed % 4 == 2 && Script.isSupported
     model = makeShard(isAlone: true)
     shards = (0..<2 + random.index(below: 5)).map { _ in ([makeShard(), makeShard()], 0) }
     pipelineRate = [0, 250, 750][random.index(below: 3)]
@@ -109,7 +143,7 @@ package final class TransactionSimulation {
   private func makeShard(isAlone: Bool = false) -> StoreShard {
     let shard = StoreShard(seed: 1, isAlone: isAlone)
     shard.plantedBug = bug
-    _ = execute(PackedCommand.upgrade(to: .latest), on: shard)
+    _ = execute(PackedCommand.upgrade(to: version), on: shard)
     return shard
   }
 
@@ -121,8 +155,8 @@ package final class TransactionSimulation {
   private func run() -> (failure: String?, executedCount: Int) {
     let leader = makeNode()
     recover(TransactionRecovery(leader.coordinator), on: leader)
-    for _ in 0..<2 + random.index(below: 4) { work(on: makeNode()) }
-    if random.chance(400) {
+    for _ in 0..<(hasHotKeys ? 20 : 2) + random.index(below: 4) { work(on: makeNode()) }
+    if !checksProgress, random.chance(400) {
       let node = makeNode()
       busyCount += 1
       node.schedule(after: .milliseconds(random.index(below: 300))) { [unowned self] in
@@ -142,9 +176,39 @@ package final class TransactionSimulation {
     if shards.reduce(0, { $0 &+ $1.replicas[0].digest }) != model.digest {
       fail("the shards have other data than a single one")
     }
+    if checksProgress { checkProgress() }
+    let times = timed.compactMap(\.time)
+    if times != times.sorted() { fail("TIME has gone back between scripts on one key") }
     for node in nodes { node.coordinator.release() }
     events = []
     return (failure, executedCount)
+  }
+
+  private func checkProgress() {
+    let conflicts = nodes.reduce(0) { $0 + $1.coordinator.counters.conflicts }
+    if conflicts > Self.conflictsMax * executedCount {
+      fail("\(executedCount) transactions on hot keys have logged \(conflicts) attempts in vain")
+    }
+    if lastReplyAt > Self.microsecondsMax * executedCount {
+      fail("\(executedCount) transactions on hot keys have taken \(lastReplyAt / 1000) ms")
+    }
+  }
+
+  private func nextRequest(of node: Node) -> Request {
+    if hasAllKinds, requestsLeft == 0, faultRate == 0 {
+      return Request(
+        programs.loop(count: Self.loopLength),
+        .loop(runsBefore: node.coordinator.counters.programRuns))
+    }
+    switch hasAllKinds ? random.index(below: 4) : nil {
+    case 0: return Request(programs.nextWithTime(), .time)
+    case 1: return Request(programs.nextOnPair(isRead: true), .read)
+    case 2: return Request(programs.nextOnPair(isRead: false))
+    default: break
+    }
+    if hasHotKeys { return Request(programs.nextOnHotKeys()) }
+    return random.chance(pipelineRate)
+      ? Request(programs.nextPipeline(), .pipeline) : Request(programs.next())
   }
 
   private func fail(_ message: String) { failure = failure ?? message }
@@ -164,14 +228,24 @@ package final class TransactionSimulation {
     guard requestsLeft > 0 else { return }
     requestsLeft -= 1
     busyCount += 1
-    let request = Request(&programs, isPipeline: random.chance(pipelineRate))
+    let request = nextRequest(of: node)
     node.request = request
     let done: TransactionCoordinator.Completion = { [unowned self] result in
       if node.isDead { return }
       check(result, of: request)
+      lastReplyAt = microseconds
+      if case .loop(let before) = request.kind,
+        node.coordinator.counters.programRuns - before >= Self.loopLength
+      {
+        fail("a loop has taken a round trip for each of its calls")
+      }
       node.request = nil
       busyCount -= 1
       work(on: node)
+    }
+    if request.kind == .read {
+      notePossibleReplies()
+      return node.coordinator.run(request.program.packed[0], done)
     }
     // As a deferred command, even a read has a decision.
     guard request.isPipeline else {
@@ -180,6 +254,12 @@ package final class TransactionSimulation {
     var pipeline = Pipeline()
     for packed in request.program.packed { pipeline.commands.append(sized: packed.rawSpan) }
     node.coordinator.run(pipeline, isDeferred: true, mayWait: true) { result, _ in done(result) }
+  }
+
+  private func notePossibleReplies() {
+    for request in nodes.compactMap(\.request) where request.kind == .read {
+      request.possible.insert(execute(request.program.packed[0], on: model))
+    }
   }
 
   private func check(_ result: TransactionResult, of request: Request) {
@@ -195,6 +275,11 @@ package final class TransactionSimulation {
       request.isRefused = true
     }
     if !request.isRefused { executedCount += 1 }
+    if request.possible.contains(reply) { return }
+    if request.kind == .time, request.expected != nil {
+      request.time = Int(String(decoding: reply.dropFirst().dropLast(2), as: UTF8.self))
+      if request.time != nil { return }
+    }
     guard request.expected != (request.isRefused ? nil : reply) else { return }
     let texts = [reply, request.expected ?? []].map {
       String(decoding: $0, as: UTF8.self).debugDescription
@@ -215,6 +300,7 @@ package final class TransactionSimulation {
     node.arrivals[shard] = arrival
     schedule(at: arrival) { [unowned self] in
       let reply = isLost ? [] : deliver(step, to: shard, isWrite: isWrite, of: request)
+      announceGrants(of: shard)
       node.schedule(after: .microseconds(random.index(below: 1000))) {
         isLost || isUnanswered
           ? done(isWrite ? .unknown : .notDone(.noLeader), []) : done(.done, reply)
@@ -229,10 +315,20 @@ package final class TransactionSimulation {
     }
   }
 
+  private func announceGrants(of shard: Int) {
+    for grant in shards[shard].replicas[0].takeLockGrants()
+    where random.index(below: 1000) >= faultRate {
+      let node = nodes[Int(grant.node)]
+      node.schedule(after: .microseconds(random.index(below: 1000))) {
+        node.coordinator.receive(grant)
+      }
+    }
+  }
+
   private func deliver(_ step: [UInt8], to number: Int, isWrite: Bool, of request: Request?)
     -> [UInt8]
   {
-    if random.chance(20) { failOver(number) }
+    if !checksProgress, random.chance(20) { failOver(number) }
     let replicas = shards[number].replicas
     guard isWrite else { return execute(step, on: replicas[0], number, isWrite: false) }
     shards[number].slot += 1
@@ -241,7 +337,7 @@ package final class TransactionSimulation {
     if replies[0] != replies[1] || replicas[0].stateDigest != replicas[1].stateDigest {
       fail("replicas have diverged")
     }
-    if replicas[0].decisionCount > before, let request {
+    if replicas[0].decisionCount > before, let request, request.kind != .read {
       if request.expected != nil || request.isRefused {
         fail("\(request.program.words) has committed twice, or after its refusal")
       }
@@ -251,6 +347,8 @@ package final class TransactionSimulation {
         request.isPipeline ? expected.append(sized: reply.rawSpan) : expected.append(reply.rawSpan)
       }
       request.expected = expected.bytes
+      if request.kind == .time { timed.append(request) }
+      notePossibleReplies()
     }
     return replies[0]
   }

@@ -112,7 +112,7 @@ final class PipelineBatcher {
     }
     coordinator.host?.schedule(after: Self.waitMax, next)
     let program = TransactionProgram(form: .pipeline, pipeline: batch.commands.bytes)
-    let retries = Retries(coordinator, mayWait: false)
+    let retries = Retries(batchOf: batch.retries)
     let done: ValidatedRead.Completion = { [self] result, stale in
       if let host = coordinator.host,
         let delay = lane.wave.served(

@@ -1,13 +1,19 @@
 internal import CycladesStateMachine
 internal import CycladesTransport
 
-/// The priority, the backoff and the timeout of one transaction or deferred command.
+/// The priority, the waits and the timeout of one transaction or deferred command.
 final class Retries {
   let coordinator: TransactionCoordinator
-  let ticket: Ticket
+  private(set) var ticket: Ticket
+  /// The keys that its waits make hot.
+  var hotKeyCandidates: [UInt64] = []
   private(set) var count = 0
   private let mayWait: Bool
   private let deadline: Instant
+  /// Replaces the deadline for waits in lock queues.
+  private var queueDeadline: Instant?
+  /// The shards in whose lock queues it may have a place.
+  private var queues: Set<Int> = []
 
   /// A long command can use up the timeout, and the next conflict should not fail for that.
   private static let countMin = 3
@@ -29,6 +35,20 @@ final class Retries {
     ticket = Ticket(time: shared.ticket.time, id: coordinator.nextID())
   }
 
+  /// The retries of a batch. It waits in line for as long as its members may, but not for a stalled lock.
+  convenience init(batchOf members: Retries) {
+    self.init(members.coordinator, mayWait: false)
+    if hasQueues { queueDeadline = members.deadline }
+  }
+
+  private var hasQueues: Bool { coordinator.host?.version.has(.lockQueues) == true }
+
+  /// Makes it the youngest, before its first step. After a wait within its coordinator, it would
+  /// otherwise enter the shards' queues ahead of a transaction whose turn has already come.
+  func resetAge() {
+    if hasQueues, let time = coordinator.host?.time { ticket.time = time }
+  }
+
   var isOverdue: Bool { coordinator.host?.now ?? deadline >= deadline }
 
   /// Schedules the next attempt; false if it is too late for one.
@@ -36,15 +56,66 @@ final class Retries {
   /// - Parameter status: why the last one failed; `nil` if a shard did not answer.
   func schedule(after status: StepResult.Status?, _ attempt: @escaping () -> Void) -> Bool {
     let isSlow = status == nil || status == .stalled
+    var isOverdue = isOverdue
+    if status == .conflict, let queueDeadline, let now = coordinator.host?.now {
+      isOverdue = now >= queueDeadline
+    }
     if isSlow ? isOverdue || !mayWait : isOverdue && count >= Self.countMin {
       if mayWait { coordinator.counters.timeouts += 1 }
       return false
     }
     if status == .conflict { coordinator.counters.conflicts += 1 }
+    if status != .conflict { leaveQueues() }
     // Claimed keys stay unused until the next attempt, so that must come soon.
     let delay = isSlow ? 20 : status == .conflict ? min(count / 4, 5) : min(count, 20)
     count += 1
     coordinator.host?.schedule(after: .milliseconds(delay), attempt)
     return true
+  }
+
+  /// The same, but after a lock the attempt first waits for its turn.
+  func schedule(
+    after status: StepResult.Status?, waitingFor needs: @escaping () -> [Int: LockNeed],
+    _ attempt: @escaping () -> Void, timedOut: @escaping () -> Void
+  ) -> Bool {
+    guard hasQueues, status == .conflict || status == .stalled else {
+      return schedule(after: status, attempt)
+    }
+    return schedule(after: status) { [self] in
+      wait(for: needs(), after: status, attempt, timedOut: timedOut)
+    }
+  }
+
+  /// Waits for its turn at some keys, and keeps its places until ``leaveQueues()``.
+  ///
+  /// - Parameter status: why the last attempt failed; `nil` before the first.
+  func wait(
+    for needs: [Int: LockNeed], after status: StepResult.Status? = nil,
+    _ attempt: @escaping () -> Void, timedOut: @escaping () -> Void
+  ) {
+    guard !needs.isEmpty, let host = coordinator.host, needs.keys.allSatisfy(host.isReachable)
+    else { return attempt() }
+    queues.formUnion(needs.keys)
+    LockWait(
+      ticket, for: needs, until: queueDeadline ?? deadline, expectsStall: status == .stalled,
+      coordinator
+    ) { [self] ending in
+      switch ending {
+      case .ready(let wasContended):
+        coordinator.hotKeys.note(
+          hotKeyCandidates, wereContended: wasContended || status == .conflict)
+        attempt()
+      case .timedOut:
+        if mayWait { coordinator.counters.timeouts += 1 }
+        timedOut()
+      }
+    }.start()
+  }
+
+  func leaveQueues() {
+    if queues.isEmpty { return }
+    for shard in exchange(&queues, with: []).sorted() {
+      coordinator.send(LockRequest(action: .leave, ticket: ticket), to: shard)
+    }
   }
 }

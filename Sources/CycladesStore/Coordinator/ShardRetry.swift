@@ -24,7 +24,12 @@ final class ShardRetry {
       let request = UnpackedCommand(program.commands[0], retries.coordinator.list)
     else { return nil }
     (self.packed, self.program, self.request, self.origin) = (packed, program, request, origin)
-    (self.retries, self.late, self.done) = (retries, late, done)
+    self.retries = retries
+    self.late = late
+    self.done = {
+      retries.leaveQueues()
+      done($0)
+    }
   }
 
   func attempt() {
@@ -69,7 +74,13 @@ final class ShardRetry {
       guard let result else { return done(.failed(outcome)) }
       if result.status == .ok { return done(.executed(result.replies)) }
       if result.status == .conflict, !isWrite { horizon = horizon ?? (shard, result.slot) }
-      if !retries.schedule(after: result.status, attempt) { done(.timedOut) }
+      // Only a write leaves a claim, from which the queue learns its keys.
+      let needs = isWrite && result.status == .conflict ? [shard: LockNeed(mode: .use)] : [:]
+      let timedOut = { [self] in done(.timedOut) }
+      if !retries.schedule(after: result.status, waitingFor: { needs }, attempt, timedOut: timedOut)
+      {
+        timedOut()
+      }
     }
   }
 

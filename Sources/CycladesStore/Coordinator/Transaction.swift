@@ -67,9 +67,26 @@ final class Transaction {
       plan = makePlan() ?? plan
     }
     turn = coordinator.contention.enter(plan, coordinator) { [self] in
-      retries.isOverdue ? finish(.timedOut) : attempt()
+      if retries.isOverdue { return finish(.timedOut) }
+      retries.resetAge()
+      if let plan = makePlan() { begin(plan) }
     }
-    if turn?.isWaiting != true { prepare(plan) }
+    if turn?.isWaiting != true { begin(plan) }
+  }
+
+  /// Makes the first attempt, which for hot keys awaits its turn.
+  private func begin(_ plan: TransactionPlan) {
+    guard let host = coordinator.host else { return }
+    let isInteractive = host.hasInteractiveTransactions && isInteractive(plan, host.table)
+    let isHot = coordinator.hotKeys.containsAny(of: plan.hotKeyCandidates)
+    guard isHot || isInteractive else { return prepare(plan) }
+    retries.hotKeyCandidates = plan.hotKeyCandidates
+    retries.wait(for: isHot ? plan.lockNeeds(locksHome: isInteractive, coordinator.list) : [:]) {
+      [self] in
+      isInteractive ? runInteractively() : prepare(plan)
+    } timedOut: { [self] in
+      finish(.timedOut)
+    }
   }
 
   private func makePlan() -> TransactionPlan? {
@@ -77,14 +94,13 @@ final class Transaction {
   }
 
   private func attempt() {
-    if let plan = makePlan() { prepare(plan) }
+    guard let host = coordinator.host, let plan = makePlan() else { return }
+    host.hasInteractiveTransactions && isInteractive(plan, host.table)
+      ? runInteractively() : prepare(plan)
   }
 
   private func prepare(_ plan: TransactionPlan) {
     guard let host = coordinator.host else { return }
-    if host.hasInteractiveTransactions, isInteractive(plan, host.table) {
-      return runInteractively()
-    }
     guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else {
       leaveQueue()
       if !retries.schedule(after: nil, attempt) { finish(.failed(.notDone(.noLeader))) }
@@ -120,17 +136,32 @@ final class Transaction {
   /// Whether loans are known not to serve it, or expected not to.
   private func isInteractive(_ plan: TransactionPlan, _ table: SlotTable) -> Bool {
     table.shards.count > 1
-      && (program.reassignment?.isMerge == false
+      && (program.reassignment?.isMerge == false || hasLargeScriptArgument
         || program.form == .multi
           && program.commands.contains { PackedCommand.command(of: $0)?.scope == .scan }
         || retries.count == 0 && (plan.hasLoans || program.hasScripts)
           && coordinator.predictions.expectsInteractive(program, coordinator.list))
   }
 
+  /// Each attempt with loans would log such an argument again.
+  private var hasLargeScriptArgument: Bool {
+    guard program.hasScripts, coordinator.host?.version.has(.retainedCalls) == true else {
+      return false
+    }
+    let limit = Knobs.current.transferPieceBytes
+    return program.commands.contains { packed in
+      packed.count > limit
+        && UnpackedCommand(packed, coordinator.list)?.words.dropFirst().contains {
+          $0.count > limit
+        } == true
+    }
+  }
+
   private func runInteractively(after round: Round? = nil) {
     if let round {
       release(round, keepingClaims: false)
       coordinator.predictions.noteInteractive(program, coordinator.list)
+      retries.hotKeyCandidates = round.plan.hotKeyCandidates
     }
     let transaction = InteractiveTransaction(program, retries, finish)
     transaction.late = late
@@ -217,6 +248,9 @@ final class Transaction {
         hasWrites: part.hasWrites,
         replacesAll: part.replacesAll, replies: program.session == nil ? [] : vote.replies)
     }
+    if plan.hasLoans, program.hasScripts, coordinator.host?.version.has(.sharedScriptTime) == true {
+      decide.clock = votes.map(\.clock).max()
+    }
     decide.session = program.session.map {
       SessionCall(
         numbers: $0, slot: UInt32(plan.sessionSlot.rawValue), layout: plan.layout, failure: failure)
@@ -264,6 +298,7 @@ final class Transaction {
       if result.status == .aborted { lockTimeout *= 2 }
       return retry(round, after: result.status)
     }
+    coordinator.predictions.noteServedByLoans(program, coordinator.list)
     conclude(round, result)
     finish(
       result.status == .ok || result.status == .undone
@@ -300,7 +335,17 @@ final class Transaction {
   private func retry(_ round: Round, after status: StepResult.Status?) {
     // The shard of a hint may have been merged away.
     if status == .moved { hints = TransactionPlan.Hints(discovered: hints.discovered) }
-    let isScheduled = round.failure == nil && retries.schedule(after: status, attempt)
+    retries.hotKeyCandidates = round.plan.hotKeyCandidates
+    let isScheduled =
+      round.failure == nil
+      && retries.schedule(
+        after: status,
+        waitingFor: { [self] in makePlan()?.lockNeeds(locksHome: false, coordinator.list) ?? [:] },
+        attempt,
+        timedOut: { [self] in
+          release(round, keepingClaims: false)
+          finish(.timedOut)
+        })
     release(round, keepingClaims: isScheduled && status == .conflict)
     if status == nil || status == .stalled { leaveQueue() }
     if isScheduled { return }
@@ -323,6 +368,7 @@ final class Transaction {
 
   private func finish(_ result: TransactionResult) {
     leaveQueue()
+    retries.leaveQueues()
     holdsCommit = false
     done(result)
   }

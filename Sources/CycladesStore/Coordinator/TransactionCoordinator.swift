@@ -10,8 +10,10 @@ package protocol TransactionHost: AnyObject {
 
   /// Whether the cluster has version 6.
   var hasInteractiveTransactions: Bool { get }
-  /// Whether the cluster has version 7.
-  var hasIdentifiedReads: Bool { get }
+  /// The highest version that the cluster is known to have.
+  var version: ClusterVersion { get }
+  /// The ID of this node, to which leaders send a ``LockGrant``.
+  var node: UInt32 { get }
   /// Whether a shard has a leader, and the cluster has version 5.
   func isReachable(_ shard: Int) -> Bool
 
@@ -69,6 +71,7 @@ package enum TransactionResult {
 /// The coordinator stores nothing. If it dies, the participants ask the home
 /// (``TransactionRecovery``). Nobody waits for long while holding a lock, so there is no deadlock: after a
 /// conflict all locks are released, and a ``Claim`` lets the oldest transaction succeed next time.
+/// From cluster version 7, a transaction awaits its turn in the ``LockQueue`` of each shard, outside the log.
 ///
 /// A transaction with large values, or with keys that only its scripts know, becomes an
 /// ``InteractiveTransaction``.
@@ -78,6 +81,8 @@ package final class TransactionCoordinator {
   /// Counts since the start.
   package struct Counters: Sendable {
     package var committed = 0, conflicts = 0, timeouts = 0, recovered = 0
+    /// The runs of interactive programs, each of which may take a round trip.
+    package var programRuns = 0
 
     package init() {}
   }
@@ -90,6 +95,8 @@ package final class TransactionCoordinator {
   let list = ArgumentList()
   let contention = LocalContention()
   let predictions = Predictions()
+  let hotKeys = HotKeys()
+  var lockWaits: [TransactionID: LockWait] = [:]
   /// Decisions whose commits go with the next step, and so share its log entries.
   var heldCommits: [(decision: Decision, home: Int)] = []
   private let entryBytesMax = Knobs.current.entryBytesMax
@@ -113,6 +120,7 @@ package final class TransactionCoordinator {
   package func release() {
     host = nil
     contention.removeAll()
+    lockWaits = [:]
     pipelines.removeAll()
   }
 
@@ -201,6 +209,9 @@ package final class TransactionCoordinator {
     }
   }
 
+  /// Takes a leader's announcement, unless it is for another coordinator.
+  package func receive(_ grant: LockGrant) { lockWaits[grant.wait]?.granted(in: Int(grant.shard)) }
+
   // MARK: - Steps
 
   func nextID() -> TransactionID {
@@ -241,9 +252,39 @@ package final class TransactionCoordinator {
     }
   }
 
+  /// Submits a read to each of some shards, and collects the results in the same order.
+  func read(
+    _ step: TransactionStep, _ reads: [(shard: Int, record: some BinaryRecord)],
+    failed: @escaping Completion,
+    _ next: @escaping ([StepResult]) -> Void
+  ) {
+    var results = [StepResult](repeating: StepResult(), count: reads.count)
+    var left = reads.count
+    var failure: Outcome?
+    for (index, read) in reads.enumerated() {
+      send(step, read.record, to: read.shard, isWrite: false) { outcome, result in
+        if let result { results[index] = result } else { failure = outcome }
+        left -= 1
+        guard left == 0 else { return }
+        if let failure { failed(.failed(failure)) } else { next(results) }
+      }
+    }
+  }
+
   /// Submits a write whose loss ``TransactionRecovery`` would repair.
   func send(_ step: TransactionStep, _ record: some BinaryRecord, to shard: Int) {
     submit(step.packed(record), to: shard, isWrite: true, late: nil) { _, _ in }
+  }
+
+  /// The reply is `nil` if the shard has not answered.
+  func send(
+    _ request: LockRequest, to shard: Int, _ done: @escaping (LockReply?) -> Void = { _ in }
+  ) {
+    sendHeldCommits()
+    submit(TransactionStep.queue.packed(request), to: shard, isWrite: false, late: nil) {
+      outcome, reply in
+      done(outcome == .done ? LockReply(decoding: reply.rawSpan) : nil)
+    }
   }
 
   func sendHeldCommits() {

@@ -53,8 +53,7 @@ struct TransactionPlan {
     if let reassignment = program.reassignment {
       planHandover(reassignment)
     } else if program.form == .cut {
-      parts = [Part(shard: table.shards[0], share: Share())]
-      for shard in table.shards { _ = index(of: shard) }
+      planCut(program.commands, list)
     } else if program.form == .pipeline {
       planPipeline(program.pipeline, hints, list)
     } else {
@@ -80,6 +79,17 @@ struct TransactionPlan {
     parts[index].commands.append(sized: packed)
     if command?.isReadOnly == false { parts[index].hasWrites = true }
     return index
+  }
+
+  /// The home has no share, so that its keys are locked too.
+  private mutating func planCut(_ probes: [[UInt8]], _ list: ArgumentList) {
+    let shards = probes.map { owner(UnpackedCommand($0, list)?.keys.first ?? []) }
+    parts = [Part(shard: shards.first ?? table.shards[0], share: Share())]
+    for shard in table.shards where probes.isEmpty { _ = index(of: shard) }
+    for (probe, shard) in zip(probes, shards) {
+      let index = add(probe, nil, to: shard)
+      parts[index].share.form = .command
+    }
   }
 
   private mutating func planHandover(_ reassignment: Reassignment) {

@@ -28,6 +28,7 @@ package final class TransactionRecovery {
     let before = ages
     ages = [:]
     for (number, store) in shards where store.openTransactionCount > 0 {
+      store.participant.queue.tick()
       let workspaces = store.participant.workspaces.all
       func isOverdue(_ id: TransactionID, _ timeout: UInt32) -> Bool {
         let id = Subject(id: id, stepCount: workspaces[id]?.stepCount)

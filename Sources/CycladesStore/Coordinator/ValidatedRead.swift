@@ -27,9 +27,14 @@ final class ValidatedRead {
     let coordinator = retries.coordinator
     guard let host = coordinator.host else { return }
     let plan = TransactionPlan(program, host.table, .init(), coordinator.list)
-    if plan.hasLoans { return done(nil, []) }
+    if plan.hasLoans {
+      guard host.version.has(.unloggedLoans), program.form == .command,
+        PackedCommand.command(of: program.commands[0])?.isValidatable == true
+      else { return done(nil, []) }
+      return CombinedRead(program, retries) { [done] in done($0, []) }.attempt()
+    }
     guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else { return retry(after: nil) }
-    let request = host.hasIdentifiedReads ? retries.ticket.id : nil
+    let request = host.version.has(.identifiedReads) ? retries.ticket.id : nil
     let reads = plan.parts.map {
       ShareRead(share: $0.share, horizon: horizons[$0.shard] ?? .max, request: request)
     }
@@ -93,16 +98,8 @@ final class ValidatedRead {
   private func ask(
     _ plan: TransactionPlan, _ reads: [ShareRead], _ next: @escaping ([StepResult]) -> Void
   ) {
-    var results = [StepResult](repeating: StepResult(), count: reads.count)
-    var (left, failure) = (reads.count, Outcome?.none)
-    for (index, read) in reads.enumerated() {
-      retries.coordinator.send(.read, read, to: plan.parts[index].shard, isWrite: false) {
-        [self] outcome, result in
-        if let result { results[index] = result } else { failure = outcome }
-        left -= 1
-        guard left == 0 else { return }
-        if let failure { done(.failed(failure), []) } else { next(results) }
-      }
-    }
+    retries.coordinator.read(
+      .read, zip(plan.parts, reads).map { ($0.shard, $1) }, failed: { [done] in done($0, []) }, next
+    )
   }
 }

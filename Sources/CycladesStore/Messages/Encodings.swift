@@ -155,6 +155,7 @@ extension Decide: BinaryRecord {
     try reader.decode(into: &validUntil)
     try reader.decode(into: &undo)
     try reader.decode(into: &mayRelocate)
+    if !reader.isAtEnd { clock = try UInt64(from: &reader) }
   }
 
   func encode(to bytes: inout Reply) {
@@ -166,6 +167,7 @@ extension Decide: BinaryRecord {
     validUntil.encode(to: &bytes)
     undo.encode(to: &bytes)
     mayRelocate.encode(to: &bytes)
+    if let clock { clock.encode(to: &bytes) }
   }
 }
 
@@ -276,6 +278,25 @@ extension ShareRead: BinaryRecord {
   }
 }
 
+extension LoanRead: BinaryRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    try reader.decode(into: &share)
+    try reader.decode(into: &request)
+    try reader.decode(into: &loanBytesMax)
+    try reader.decode(into: &borrowed)
+    try reader.decode(into: &values)
+  }
+
+  func encode(to bytes: inout Reply) {
+    share.encode(to: &bytes)
+    request.encode(to: &bytes)
+    loanBytesMax.encode(to: &bytes)
+    borrowed.encode(to: &bytes)
+    values.encode(to: &bytes)
+  }
+}
+
 extension StepResult: BinaryRecord {
   init(from reader: inout ByteReader) throws(RecordError) {
     self.init()
@@ -287,6 +308,7 @@ extension StepResult: BinaryRecord {
     try reader.decode(into: &number)
     try reader.decode(into: &validUntil)
     try reader.decode(into: &writeBacks)
+    if !reader.isAtEnd { try reader.decode(into: &clock) }
   }
 
   func encode(to bytes: inout Reply) {
@@ -298,6 +320,7 @@ extension StepResult: BinaryRecord {
     number.encode(to: &bytes)
     validUntil.encode(to: &bytes)
     writeBacks.encode(to: &bytes)
+    if clock > 0 { clock.encode(to: &bytes) }
   }
 }
 

@@ -67,6 +67,7 @@ extension Trial: BinaryRecord {
     try reader.decode(into: &slots)
     try reader.decode(into: &context)
     try reader.decode(into: &calls)
+    if !reader.isAtEnd { agreedTime = try UInt64(from: &reader) }
   }
 
   func encode(to bytes: inout Reply) {
@@ -77,6 +78,7 @@ extension Trial: BinaryRecord {
     slots.encode(to: &bytes)
     context.encode(to: &bytes)
     calls.encode(to: &bytes)
+    if let agreedTime { agreedTime.encode(to: &bytes) }
   }
 }
 

@@ -22,6 +22,11 @@ struct Call: Hashable {
     case install
     /// Locks the keys that match the patterns in `loans`, which move to the first shard.
     case keepTogether
+    /// From cluster version 7: advances the shard's ``ScriptClock`` past the time in `bytes`, and
+    /// replies with the new time.
+    case clock
+    /// From cluster version 7: a large `command`, which the shard keeps. Its replays have no `bytes`.
+    case retained
   }
 
   var kind = Kind.command
@@ -68,6 +73,8 @@ struct Trial {
   /// A packed ``ScriptContext`` around no command, or nothing.
   var context: [UInt8] = []
   var calls: [Call] = []
+  /// From cluster version 7, the time at which the attempt runs in its home.
+  var agreedTime: UInt64?
 }
 
 /// The reply to a trial, in the `replies` of its ``StepResult``.

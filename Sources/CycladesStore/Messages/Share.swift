@@ -8,7 +8,7 @@ struct Share {
     case multi
     /// Independent commands that must take effect in their order.
     case pipeline
-    /// No commands: all shards are locked against writes while copies of them are begun.
+    /// Locks against writes while a read or a copy runs: all shards, or the keys of a program's commands.
     case cut
   }
 
@@ -78,4 +78,11 @@ struct WriteBack {
   var values: [UInt8] = []
   /// Sized commands that change the keys of which only a part was lent.
   var commands: [UInt8] = []
+
+  /// From cluster version 7, a command with this code has the last time that a script has seen.
+  static let clockCode = TransactionStep.code
+
+  mutating func append(clock: UInt64) {
+    commands += PackedCommand.pack(code: Self.clockCode, [clock.encoded], .v2).encoded
+  }
 }

@@ -52,6 +52,24 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case scriptLeavesItsKeys
   /// A pipeline gives up its locks before it asks a shard again, but keeps the votes.
   case repeatsWithoutLocks
+  /// A lock queue lets every waiter try at once.
+  case grantsAtOnce
+  /// Waiters learn of their turn only when they renew their place.
+  case unannouncedGrants
+  /// The waiters of a dead coordinator stay in their queues.
+  case keepsDeadWaiters
+  /// A read does not confirm the values that it has borrowed.
+  case unvalidatedLoans
+  /// A read combines its values although a key of that shard is locked.
+  case combinesLockedKeys
+  /// A shard forgets the large writes that the commit names.
+  case dropsRetainedCalls
+  /// A script's time ignores the clocks of its other shards.
+  case ignoresClocks
+  /// A commit leaves its shard's clock behind the script's time.
+  case clockStaysBehind
+  /// The copies of keys miss the script's writes.
+  case copiesIgnoreWrites
 
   /// Those of interactive transactions and pipelines, which have a simulation of their own.
   package static let interactive = allCases.drop { $0 != .trialDropsLocks }

@@ -27,6 +27,14 @@ struct Attempt {
   var time: UInt64 = 0
   /// An encoded ``CommandAuthor``, or nothing.
   var author: [UInt8] = []
+
+  /// How far before log time an attempt may begin, in milliseconds.
+  private static let lagMax: UInt64 = 250
+
+  /// Its time, unless a shard's log time shows that it is late, or its coordinator's clock wrong.
+  func plausibleTime(at logTime: UInt64) -> UInt64 {
+    time < logTime && logTime - time <= Self.lagMax ? time : logTime
+  }
 }
 
 /// The steps of a transaction across shards; ``TransactionCoordinator`` describes the protocol.
@@ -43,8 +51,15 @@ enum TransactionStep: UInt8 {
   case measure
   /// From cluster version 6.
   case trial, fetch, stage, conclude, upload
+  /// From cluster version 7. The reply to `queue` is a ``LockReply``.
+  case queue, lend, combine
 
-  var isRead: Bool { self == .read || self == .measure || self == .fetch }
+  var isRead: Bool {
+    switch self {
+    case .read, .measure, .fetch, .queue, .lend, .combine: true
+    default: false
+    }
+  }
 
   static let code: UInt16 = 312
   static let headerBytes = 3
@@ -98,6 +113,8 @@ struct Decide {
   var undo = Undo.never
   /// Whether a script declares no keys, and may ask to run in the shard of the first that it uses.
   var mayRelocate = false
+  /// From cluster version 7, for scripts: the latest ``ScriptClock`` of the participants.
+  var clock: UInt64?
 }
 
 /// What the home needs to deduplicate a numbered transaction and cache its reply.
@@ -157,6 +174,16 @@ struct ShareRead {
   var request: TransactionID?
 }
 
+/// Reads the loans of a share, or runs its command on those of other shards; see ``CombinedRead``.
+struct LoanRead {
+  var share = Share()
+  var request = TransactionID()
+  var loanBytesMax: UInt32 = 0
+  var borrowed: [[UInt8]] = []
+  /// The ``KeyTransfer`` records of the borrowed keys.
+  var values: [UInt8] = []
+}
+
 /// A shard's reply to a step.
 struct StepResult {
   /// The values 0 and 1 begin returned commands.
@@ -199,6 +226,8 @@ struct StepResult {
   var number: UInt64 = 0
   var validUntil = UInt64.max
   var writeBacks: [WriteBack] = []
+  /// From cluster version 7, the shard's ``ScriptClock`` when it locked keys that a script may use.
+  var clock: UInt64 = 0
 
   static func failed(_ reply: [UInt8]) -> Self { Self(status: .failed, replies: reply) }
   static let malformed = failed(Array("-ERR malformed transaction\r\n".utf8))

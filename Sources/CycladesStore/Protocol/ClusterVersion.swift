@@ -24,7 +24,8 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   /// Values cross shards in pieces that depend on their content alone, and shards remember that
   /// they have evicted a session.
   public static let v6 = Self(rawValue: 6)
-  /// Reads across shards name their request.
+  /// Transactions queue for locks, scripts across shards have one time, and reads across shards
+  /// name their request and log no values.
   public static let v7 = Self(rawValue: 7)
   /// The highest version that this build supports.
   public static let latest = v7

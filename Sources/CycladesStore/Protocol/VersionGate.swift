@@ -83,6 +83,16 @@ package enum VersionGate {
   case undefinedWeightedScores
   /// A log entry of a cache bounds each command's growth apart from the shard's; see `EntryBound`.
   case boundPerCommand
+  /// Transactions wait for locks in a queue at the leader; see `LockQueue`.
+  case lockQueues
+  /// A read that combines keys of several shards passes their values outside the log.
+  case unloggedLoans
+  /// A script across shards has one time, which follows the clocks of all its shards.
+  case sharedScriptTime
+  /// A shard keeps a large write from its trial to its commit.
+  case retainedCalls
+  /// A coordinator predicts a script's replies from copies of its keys.
+  case keyCopies
 
   /// The first cluster version with the new behaviour.
   @inline(__always) package var version: ClusterVersion {
@@ -97,7 +107,7 @@ package enum VersionGate {
       .orderedSmallCollections, .grantedTurns, .largeElements:
       .v6
     case .identifiedReads, .conditionalEvictions, .unwatchedNoOps, .undefinedWeightedScores,
-      .boundPerCommand:
+      .boundPerCommand, .lockQueues, .unloggedLoans, .sharedScriptTime, .retainedCalls, .keyCopies:
       .v7
     }
   }

@@ -30,5 +30,8 @@ struct ScriptClock {
     return next
   }
 
+  /// Makes later scripts follow a time that one has seen in another shard.
+  mutating func advance(to time: UInt64) { lastLogged = max(lastLogged, time) }
+
   private func last(isLogged: Bool) -> UInt64 { isLogged ? lastLogged : max(lastLogged, lastRead) }
 }

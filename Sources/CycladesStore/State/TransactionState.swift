@@ -103,7 +103,22 @@ struct TransactionState {
       }
   }
 
+  /// The keys that have been locked for long.
+  func stalledKeys(at time: UInt64) -> some Sequence<Footprint> {
+    prepared.values.lazy.filter { $0.preparedAt + Self.stallAge < time }.map(\.footprint)
+  }
+
+  func holders(of footprint: Footprint, besides ticket: Ticket) -> [TransactionID] {
+    prepared.values.filter {
+      $0.attempt.ticket != ticket && $0.footprint.conflicts(with: footprint)
+    }.map(\.attempt.id)
+  }
+
   // MARK: - Claims
+
+  func claimedKeys(of ticket: Ticket) -> Footprint? {
+    claims.first { $0.ticket == ticket }?.footprint
+  }
 
   func isClaimed(_ footprint: Footprint, before ticket: Ticket) -> Bool {
     claims.contains { $0.ticket < ticket && $0.footprint.conflicts(with: footprint) }
@@ -124,10 +139,7 @@ struct TransactionState {
     -> StepResult.Status
   {
     dropClaim(ticket)
-    let isStalled = prepared.values.contains {
-      $0.preparedAt + Self.stallAge < time && $0.footprint.conflicts(with: footprint)
-    }
-    if isStalled { return .stalled }
+    if stalledKeys(at: time).contains(where: footprint.conflicts) { return .stalled }
     let claim = Claim(ticket: ticket, until: time + Self.claimLifetime, footprint: footprint)
     claims.insert(claim, at: claims.firstIndex { ticket < $0.ticket } ?? claims.count)
     if claims.count > Self.claimsMax { claims.removeLast() }

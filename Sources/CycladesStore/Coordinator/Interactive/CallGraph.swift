@@ -12,6 +12,11 @@ final class CallGraph {
     var isWhole = false
     /// Whether a repetition is another call, as with SRANDMEMBER and PUBLISH.
     var isUnique = false
+
+    fileprivate func add(to footprint: inout Footprint) {
+      if isWhole { footprint.addWhole(isWrite: isWrite) }
+      for key in keys { footprint.add(Footprint.hash(key.rawSpan), isWrite: isWrite) }
+    }
   }
 
   private struct Identity: Hashable {
@@ -40,18 +45,28 @@ final class CallGraph {
     var listed: [Int] = []
   }
 
+  private let resentBytesMax: Int
+  /// The number of the call that was performed last.
+  private(set) var lastNumber: UInt32 = 0
   private var nodes: [Node] = []
   private var indices: [Identity: Int] = [:]
   private var histories: [Int: History] = [:]
   private var (run, ordinal) = (0, 0)
   /// The nodes that the last run has added.
   private var recent = 0..<0
+  /// By shard, the keys of all calls.
+  private var footprints: [Int: Footprint] = [:]
   /// An estimate of its memory.
   private(set) var byteCount = 0
   /// How many calls of this run have had no result, and how many one from the last trials.
   private(set) var (missCount, recentHitCount) = (0, 0)
 
   private static let nodeBytes = 512
+
+  /// - Parameter retainsCalls: whether shards keep large writes, so that they are sent once.
+  init(retainsCalls: Bool = false) {
+    resentBytesMax = retainsCalls ? Knobs.current.inlineValueBytesMax : .max
+  }
 
   /// Begins another run of the program.
   func beginRun() {
@@ -91,6 +106,7 @@ final class CallGraph {
     let index = indices[identity] ?? nodes.count
     if index == nodes.count {
       indices[identity] = index
+      access.add(to: &footprints[shard, default: Footprint()])
       // The loan has locked its key, and it cannot fail.
       nodes.append(
         Node(
@@ -98,6 +114,7 @@ final class CallGraph {
           result: call.kind == .install ? CallResult() : nil))
       byteCount += call.values.reduce(Self.nodeBytes + call.bytes.count) { $0 + $1.records.count }
     }
+    lastNumber = UInt32(index + 1)
     let result = nodes[index].result
     if result == nil { missCount += 1 } else if recent.contains(index) { recentHitCount += 1 }
     // A command that fails changes nothing.
@@ -123,6 +140,10 @@ final class CallGraph {
   private func call(_ index: Int) -> Call {
     var call = nodes[index].identity.call
     (call.number, call.isReplay) = (UInt32(index + 1), nodes[index].result != nil)
+    if call.kind == .command, nodes[index].isWrite, call.bytes.count > resentBytesMax {
+      call.kind = .retained
+      if call.isReplay { call.bytes = [] }
+    }
     return call
   }
 
@@ -148,11 +169,18 @@ final class CallGraph {
     }
   }
 
+  /// By shard, the locks that another attempt will probably need.
+  var lockNeeds: [Int: LockNeed] {
+    footprints.mapValues { LockNeed(footprint: $0.subtracting(Footprint())) }
+  }
+
   /// The writes of this run.
-  var writes: [WriteBack] {
+  ///
+  /// - Parameter last: calls that follow them in each of their shards.
+  func writes(followedBy last: [Call]) -> [WriteBack] {
     histories.sorted { $0.key < $1.key }.compactMap { shard, history in
       let calls = history.listed.filter { nodes[$0].isWrite }.map(call)
-      return calls.isEmpty ? nil : WriteBack(shard: UInt32(shard), commands: calls.encoded)
+      return calls.isEmpty ? nil : WriteBack(shard: UInt32(shard), commands: (calls + last).encoded)
     }
   }
 }

@@ -59,7 +59,9 @@ final class InteractiveTransaction {
       attempt: Attempt(
         id: coordinator.nextID(), ticket: retries.ticket, time: host.time, author: program.author),
       home: UInt32(home), timeout: UInt32(clamping: lockTimeout), context: contextWithoutSources)
-    (graph, transferCount, deadline) = (CallGraph(), 0, host.now + coordinator.timeout)
+    graph = CallGraph(retainsCalls: host.version.has(.retainedCalls))
+    transferCount = 0
+    deadline = host.now + coordinator.timeout
     advance(OpenAttempt(trial, table, programBytes: program.byteCount, coordinator))
   }
 
@@ -79,10 +81,12 @@ final class InteractiveTransaction {
     let splitter = CommandSplitter(
       graph, attempt.table, coordinator.list, seed: attempt.id.digest,
       finishedTransferCount: transferCount)
-    let ending = ProgramRun(graph, splitter, attempt).run(program)
+    coordinator.counters.programRuns += 1
+    let ending = attempt.copies.withRun { ProgramRun(graph, splitter, attempt).run(program) }
     if let route = splitter.transfer { return transfer(route, attempt) }
     switch ending {
     case .executed(let reply) where attempt.isOpenAtHome:
+      if attempt.clock.advanceIfBehind() { return advance(attempt) }
       conclude(attempt, reply, isRejected: false)
     case .rejected(let reply) where attempt.isOpenAtHome: conclude(attempt, reply, isRejected: true)
     case _ where host.now >= deadline:
@@ -115,13 +119,19 @@ final class InteractiveTransaction {
           return restart(
             attempt, after: failures[failures.firstIndex { $0?.status != .conflict } ?? 0])
         }
-        if waiting.isEmpty { return advance(attempt) }
+        if waiting.isEmpty { return attempt.copies.extend(attempt) { [self] in advance(attempt) } }
         Coverage.mark(.trialWaited)
-        if !retries.schedule(after: .conflict, { [self, waiting] in send(waiting, attempt) }) {
-          finish(attempt, .timedOut)
-        }
+        repeatWhenUnlocked(waiting, attempt)
       }
     }
+  }
+
+  private func repeatWhenUnlocked(_ trials: [Int: [Call]], _ attempt: OpenAttempt) {
+    let timedOut = { [self] in finish(attempt, .timedOut) }
+    let isScheduled = retries.schedule(
+      after: .conflict, waitingFor: { trials.mapValues { _ in LockNeed(mode: .extend) } },
+      { [self] in send(trials, attempt) }, timedOut: timedOut)
+    if !isScheduled { timedOut() }
   }
 
   private func transfer(_ route: ValueTransfer.Route, _ attempt: OpenAttempt) {
@@ -138,7 +148,7 @@ final class InteractiveTransaction {
   private func conclude(_ attempt: OpenAttempt, _ reply: [UInt8], isRejected: Bool) {
     // A numbered transaction may have been executed before, which only its home knows.
     if isRejected, program.session == nil { return finish(attempt, .rejected(reply)) }
-    let writes = isRejected ? [] : graph.writes
+    let writes = isRejected ? [] : graph.writes(followedBy: attempt.clock.commitCalls)
     var step = Conclude(
       id: attempt.id, writes: writes, follows: writes.map { attempt.lastStep(in: $0.shard) })
     if expiryRetryCount < Transaction.expiryRetriesMax { step.validUntil = attempt.validUntil }
@@ -184,7 +194,10 @@ final class InteractiveTransaction {
       return conclude(attempt, Share(form: program.form).failure(failure.replies), isRejected: true)
     }
     if failure?.status == .aborted { lockTimeout = min(2 * lockTimeout, 60_000) }
-    guard retries.schedule(after: failure?.status, start) else {
+    let isScheduled = retries.schedule(
+      after: failure?.status, waitingFor: { [self] in graph.lockNeeds }, start,
+      timedOut: { [self] in finish(attempt, .timedOut) })
+    guard isScheduled else {
       return finish(attempt, failure == nil ? .failed(.notDone(.noLeader)) : .timedOut)
     }
     release(attempt, keepingClaims: failure?.status == .conflict)

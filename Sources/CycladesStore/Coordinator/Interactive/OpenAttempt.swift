@@ -6,13 +6,16 @@ final class OpenAttempt {
   let table: SlotTable
   let home: Int
   let programBytes: Int
+  let version: ClusterVersion
+  let copies = KeyCopies()
+  var clock = AttemptClock()
   /// The memory that the home has left.
   private(set) var room = 0
   /// When the first of its keys expires; 0 if one had expired while others were read.
   var validUntil: UInt64 { latestTime < firstExpiry ? firstExpiry : 0 }
   private(set) var isEnded = false
 
-  private let template: Trial
+  private var template: Trial
   /// The shards that have granted locks, with the log slot of the last step there.
   private var lastSlots: [Int: UInt64] = [:]
   private var (latestTime, firstExpiry) = (UInt64(0), UInt64.max)
@@ -30,6 +33,7 @@ final class OpenAttempt {
       template, table, programBytes, coordinator
     )
     home = Int(template.home)
+    version = coordinator.host?.version ?? .v1
     scheduleRenewal()
   }
 
@@ -59,7 +63,13 @@ final class OpenAttempt {
       let replies = result?.replies ?? []
       guard let result, result.status == .ok, let trial = TrialResults(decoding: replies.rawSpan)
       else { return done(result, []) }
-      if shard == home, !isOpenAtHome { room = Int(clamping: trial.room) }
+      if shard == home, !isOpenAtHome {
+        room = Int(clamping: trial.room)
+        if version.has(.sharedScriptTime) {
+          template.agreedTime = template.attempt.plausibleTime(at: result.number)
+        }
+      }
+      if version.has(.sharedScriptTime) { clock.follow(result.clock) }
       note(result.slot, in: shard)
       (latestTime, firstExpiry) = (
         max(latestTime, result.number), min(firstExpiry, result.validUntil)

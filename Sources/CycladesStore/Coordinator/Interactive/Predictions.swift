@@ -45,12 +45,16 @@ final class Predictions {
     if let hash = Self.hash(program, list) { programs[hash] = Self.runsMax }
   }
 
-  /// Whether loans have recently failed such a program. They are tried again now and then.
+  /// Whether loans have recently failed such a program. Now and then a single run tries them again.
   func expectsInteractive(_ program: TransactionProgram, _ list: ArgumentList) -> Bool {
     guard !programs.isEmpty, let hash = Self.hash(program, list), let left = programs[hash] else {
       return false
     }
-    programs[hash] = left > 1 ? left - 1 : nil
-    return true
+    programs[hash] = left > 1 ? left - 1 : Self.runsMax
+    return left > 1
+  }
+
+  func noteServedByLoans(_ program: TransactionProgram, _ list: ArgumentList) {
+    if !programs.isEmpty, let hash = Self.hash(program, list) { programs[hash] = nil }
   }
 }

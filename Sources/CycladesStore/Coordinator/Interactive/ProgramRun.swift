@@ -30,6 +30,7 @@ final class ProgramRun: CallRouter {
       graph, splitter, attempt, attempt.coordinator
     )
     graph.beginRun()
+    attempt.clock.start = nil
   }
 
   var isGuessing: Bool { graph.missCount > 0 || splitter.transfer != nil }
@@ -76,6 +77,7 @@ final class ProgramRun: CallRouter {
       }
       reply.append(own)
     }
+    attempt.clock.end = scripts.shard.scripts.clock.lastLogged
     return isGuessing ? .incomplete : .executed(reply.bytes)
   }
 
@@ -103,12 +105,24 @@ final class ProgramRun: CallRouter {
     if !command.hasKeySpec, isGuessing, lastReplies[command.code] == nil { return nil }
     guard let reply = splitter.reply(to: request, packed) else {
       guard command.hasKeySpec else { return nil }
-      return coordinator.predictions[replyTo: request] ?? lastReplies[command.code]
+      attempt.copies.noteMiss(request)
+      return performOnCopies(request, packed) ?? coordinator.predictions[replyTo: request]
+        ?? lastReplies[command.code]
         ?? Array(":0\r\n".utf8)
     }
+    if !command.isReadOnly { _ = performOnCopies(request, packed) }
     lastReplies[command.code] = reply
     if reply.first != UInt8(ascii: "-") { coordinator.predictions[replyTo: request] = reply }
     return reply
+  }
+
+  private func performOnCopies(_ request: UnpackedCommand, _ packed: [UInt8]) -> [UInt8]? {
+    if coordinator.plantedBug == .copiesIgnoreWrites, request.command?.isReadOnly == false {
+      return nil
+    }
+    // With the seed of the shard's run, SPOP takes the same members.
+    return attempt.copies.perform(
+      request, packed, seed: attempt.id.digest &+ UInt64(graph.lastNumber))
   }
 
   func reply(toBuiltIn command: Command, _ words: [[UInt8]], _ version: RESPVersion) -> [UInt8]? {
@@ -121,7 +135,14 @@ final class ProgramRun: CallRouter {
   }
 
   func startTime() -> UInt64 {
-    reply(toBuiltIn: Self.time, [Array("time".utf8)], .v2).flatMap { $0.rawSpan.unsigned }
-      ?? attempt.time * 1000
+    let known =
+      if let call = attempt.clock.call {
+        graph.perform(call, in: attempt.home, .init())?.reply
+      } else {
+        reply(toBuiltIn: Self.time, [Array("time".utf8)], .v2)
+      }
+    let time = known.flatMap { $0.rawSpan.unsigned } ?? attempt.time * 1000
+    if attempt.version.has(.sharedScriptTime) { attempt.clock.start = time }
+    return time
   }
 }

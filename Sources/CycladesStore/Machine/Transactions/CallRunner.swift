@@ -18,7 +18,7 @@ struct CallRunner {
     let ownership = store.shard.ownership
     for call in calls {
       switch call.kind {
-      case .builtIn: break
+      case .builtIn, .clock, .retained: break
       case .keepTogether:
         guard ownership.departing == nil else { return nil }
         store.locateWhole(isWrite: true, &location)
@@ -103,8 +103,8 @@ struct CallRunner {
 
   private func effect(of call: Call) -> Effect {
     switch call.kind {
-    case .builtIn, .scan, .watch, .lend: return .none
-    case .keepTogether: return .unknown
+    case .builtIn, .scan, .watch, .lend, .clock: return .none
+    case .keepTogether, .retained: return .unknown
     case .install: return .writes(call.loans.map(\.key), isExact: true)
     case .command, .combine:
       guard let request = UnpackedCommand(call.bytes, store.inner), let command = request.command,
@@ -153,6 +153,11 @@ struct CallRunner {
     switch (call.kind, call.loans.first) {
     case (.command, _): return CallResult(reply: perform(call.bytes, context))
     case (.builtIn, _): return CallResult(reply: builtIn(call.bytes, context))
+    case (.clock, _):
+      let time = call.bytes
+      store.shard.advanceClock(to: time.rawSpan)
+      return CallResult(
+        reply: Array(String(store.shard.scripts.clock.next(atLeast: 0, isLogged: true)).utf8))
     case (.scan, _): return scan(call, context)
     case (.combine, _): return combine(call, context)
     case (.watch, let loan?):

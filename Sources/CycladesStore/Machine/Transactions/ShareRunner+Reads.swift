@@ -24,6 +24,44 @@ extension ShareRunner {
     return run.failure.map(StepResult.failed) ?? StepResult(replies: run.replies.bytes)
   }
 
+  func lend(_ request: LoanRead, _ context: ApplyContext) -> StepResult {
+    let result = read(ShareRead(share: request.share), context)
+    guard result.status == .ok else { return result }
+    return store.shard.lend(request.share.loans, bytesMax: Int(request.loanBytesMax))
+  }
+
+  /// Runs a read on borrowed values. Only this replica does, so they must stay out of its table.
+  func combine(_ request: LoanRead, _ context: ApplyContext) -> StepResult {
+    store.shard.scope.borrowed = Set(request.borrowed)
+    guard let location = survey(request.share, mayWrite: false) else { return moved }
+    if location.isLocked, store.plantedBug != .combinesLockedKeys {
+      return StepResult(status: .conflict)
+    }
+    // Its time stays 0, because the owners decide what has expired.
+    let scratch = StoreShard(
+      seed: request.request.digest, valueBytesMax: store.shard.valueBytesMax, isAlone: true)
+    scratch.shard.clusterVersion = store.clusterVersion
+    guard scratch.shard.install(request.values) else { return .malformed }
+    let commands = request.share.commands
+    _ = SizedItems.forEach(commands.rawSpan) { bytes in
+      for key in UnpackedCommand(bytes.array, store.inner)?.keys ?? []
+      where !scratch.shard.table.contains(key.rawSpan) {
+        if !store.shard.scope.borrowed.contains(key), store.shard.table.contains(key.rawSpan) {
+          // A copy of a collection shares its nodes.
+          _ = scratch.shard.table.copy(key.rawSpan, from: store.shard.table)
+        } else if store.shard.needsLookups {
+          store.shard.lookUp(key.rawSpan, reads: true, writes: false)
+        }
+      }
+    }
+    scratch.slowLog = store.slowLog
+    scratch.slowLog?.beginStep(of: request.request, in: context.group)
+    scratch.shard.observers.keyspaceStats.isCounting = true
+    let run = ShareRunner(store: scratch).run(request.share, context, mayWrite: false)
+    store.shard.observers.keyspaceStats += scratch.shard.observers.keyspaceStats
+    return run.failure.map(StepResult.failed) ?? StepResult(replies: run.replies.bytes)
+  }
+
   private func validate(_ share: Share, since slot: UInt64, _ context: ApplyContext) -> StepResult {
     // Keys that have expired but are not removed yet have left no trace.
     guard let recent = store.shard.recentWrites, !store.shard.table.hasExpiredKeys else {

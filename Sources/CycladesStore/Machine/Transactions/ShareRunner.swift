@@ -16,8 +16,6 @@ struct ShareRun {
 struct ShareRunner {
   let store: StoreShard
 
-  /// How far before log time a transaction may run, in milliseconds.
-  private static let lagMax: UInt64 = 250
   /// A pipeline with more replies than this from one shard runs in smaller pieces.
   private static let pipelineReplyBytesMax = 4 << 20
 
@@ -89,11 +87,13 @@ struct ShareRunner {
 
   /// The time at which an attempt runs here. Normally it is the same in all shards, so that keys
   /// with the same TTL expire together. An earlier time would revive keys that wait to be removed.
-  func time(of attempt: Attempt) -> UInt64 {
+  ///
+  /// - Parameter agreed: a time that its home has confirmed, which may lie further back.
+  func time(of attempt: Attempt, agreed: UInt64? = nil) -> UInt64 {
     let now = store.logTime
-    let mayLag =
-      attempt.time < now && now - attempt.time <= Self.lagMax && !store.shard.table.hasExpiredKeys
-    return mayLag ? max(attempt.time, store.shard.ownership.time) : now
+    let time = agreed ?? attempt.plausibleTime(at: now)
+    return time < now && !store.shard.table.hasExpiredKeys
+      ? max(time, store.shard.ownership.time) : now
   }
 
   /// Runs `body` with the table's time set back.
@@ -224,6 +224,8 @@ struct ShareRunner {
     defer { result.status == .ok ? store.shard.endCheckpoint() : store.shard.rollBack() }
     guard let borrowed = store.shard.borrow(from: decide.participants) else { return result }
     defer { store.shard.stopBorrowing(removingKeys: store.plantedBug != .keepsBorrowedKeys) }
+    store.shard.scripts.clock.advance(to: decide.clock ?? 0)
+    let clockBefore = store.shard.scripts.clock.lastLogged
     let run = run(decide.share, context, mayWrite: true)
     let hasCalls = store.clusterVersion.has(.interactiveTransactions)
     if store.shard.scope.hasMetLock {
@@ -241,6 +243,10 @@ struct ShareRunner {
       result = StepResult(status: .undone, replies: run.replies.bytes)
     } else if let writeBacks = store.shard.writeBacks(to: decide.participants, since: borrowed) {
       result = StepResult(replies: run.replies.bytes, writeBacks: writeBacks)
+      let clock = store.shard.scripts.clock.lastLogged
+      for index in writeBacks.indices where decide.clock != nil && clock > clockBefore {
+        result.writeBacks[index].append(clock: clock)
+      }
     } else {
       result =
         hasCalls ? StepResult(status: .needsCalls) : .failed(decide.share.failure(Loan.tooLarge))
@@ -283,10 +289,12 @@ struct ShareRunner {
       {
         return
       }
-      guard let header = PackedCommand.decode(bytes, into: store.inner),
-        let command = Command.coded(header.code)
-      else { return }
+      guard let header = PackedCommand.decode(bytes, into: store.inner) else { return }
       let arguments = Arguments(bytes, store.inner)
+      if header.code == WriteBack.clockCode, arguments.count == 1 {
+        return store.shard.advanceClock(to: arguments[0])
+      }
+      guard let command = Command.coded(header.code) else { return }
       noteChanges(command, arguments)
       store.shard.scope.seed = seed &+ UInt64(offset)
       store.perform(header, arguments, context, mayWrite: true, &reply)
@@ -295,5 +303,16 @@ struct ShareRunner {
 }
 
 extension Shard {
+  mutating func advanceClock(to time: RawSpan) {
+    if plantedBug == .clockStaysBehind, scope.isCommitting { return }
+    scripts.clock.advance(to: UInt64(decoding: time) ?? 0)
+  }
+
+  /// The time that a script must follow if it locks keys here now.
+  var clockToFollow: UInt64 {
+    clusterVersion.has(.sharedScriptTime) && plantedBug != .ignoresClocks
+      ? scripts.clock.lastLogged : 0
+  }
+
   var isScriptStopped: Bool { checkpoint?.isStopped == true }
 }

@@ -11,6 +11,7 @@ internal import CycladesTransport
 /// it. The home's own keys are never locked.
 final class TransactionParticipant {
   let workspaces = Workspaces()
+  private(set) lazy var queue = LockQueue(store)
   /// The transactions that have committed with this shard as their home, since this replica began.
   private(set) var decisionCount = 0
   private unowned var store: StoreShard!
@@ -37,9 +38,9 @@ final class TransactionParticipant {
 
   var digest: UInt64 { state.digest &+ workspaces.digest }
 
-  /// The number of transactions that hold locks here, and of decisions that others may still need.
+  /// The number of transactions that hold or await locks here, and of decisions that others may still need.
   var openCount: Int {
-    state.prepared.count + state.decisions.count
+    state.prepared.count + state.decisions.count + queue.count
       + workspaces.all.keys.count { state.prepared[$0] == nil }
   }
 
@@ -133,6 +134,10 @@ final class TransactionParticipant {
     if mayWrite {
       store.shard.clusterVersion = max(store.shard.clusterVersion, VersionGate.transactions.version)
     }
+    if step == .queue, let request = LockRequest(decoding: bytes, at: offset) {
+      return queue.perform(request).encode(to: &reply)
+    }
+    if mayWrite { queue.invalidate() }
     dropOutdatedTrials()
     store.shard.observers.keyspaceStats.isCounting = !mayWrite || store.shard.outbox != nil
     defer {
@@ -156,6 +161,8 @@ final class TransactionParticipant {
           number: UInt64(store.usedBytes))
       case .retry: Retry(decoding: bytes, at: offset).map { retry($0, context, mayWrite: mayWrite) }
       case .read: ShareRead(decoding: bytes, at: offset).map { shares.read($0, context) }
+      case .lend: LoanRead(decoding: bytes, at: offset).map { shares.lend($0, context) }
+      case .combine: LoanRead(decoding: bytes, at: offset).map { shares.combine($0, context) }
       case .trial: Trial(decoding: bytes, at: offset).map { trial($0, context) }
       case .fetch: Fetch(decoding: bytes, at: offset).map { fetch($0, context) }
       case .stage:
@@ -163,7 +170,7 @@ final class TransactionParticipant {
           stager.stage($0, isBounded: state.prepared[$0.id] != nil, context)
         }
       case .conclude: Conclude(decoding: bytes, at: offset).map { conclude($0, context) }
-      case .upload: nil
+      case .upload, .queue: nil
       }
     result?.slot = context.slot
     (result ?? .malformed).encode(to: &reply)
@@ -216,6 +223,7 @@ final class TransactionParticipant {
       share.reassignment.map { reassigner.offer($0, bytesMax: limit) }
       ?? store.shard.lend(share.loans, bytesMax: limit)
     guard vote.status == .ok else { return vote }
+    if !share.loans.isEmpty { vote.clock = store.shard.clockToFollow }
     attempt.time = shares.time(of: attempt)
     store.slowLog?.beginStep(of: attempt.ticket.id, in: context.group)
     let trial =
@@ -259,11 +267,14 @@ final class TransactionParticipant {
       ?? PreparedTransaction(
         attempt: trial.attempt, home: trial.home, timeout: trial.timeout, slot: context.slot,
         preparedAt: context.time, isInteractive: true)
-    if held == nil { prepared.attempt.time = shares.time(of: trial.attempt) }
+    if held == nil {
+      prepared.attempt.time = shares.time(of: trial.attempt, agreed: trial.agreedTime)
+    }
     if store.plantedBug == .trialDropsLocks { prepared.footprint = Footprint() }
+    let calls = workspaces.expand(trial.calls, of: id)
     let runner = CallRunner(store: store, id: id, slots: trial.slots)
     guard
-      let location = shares.at(prepared.attempt.time, context, { _ in runner.survey(trial.calls) }),
+      let location = shares.at(prepared.attempt.time, context, { _ in runner.survey(calls) }),
       var added = location.footprint?.subtracting(prepared.footprint)
     else { return shares.moved }
     if location.isLocked || state.isClaimed(added, before: ticket) {
@@ -274,6 +285,7 @@ final class TransactionParticipant {
     state.dropClaim(ticket)
     let validUntil = location.validUntil ?? .max
     let isWhole = added.whole != .unused
+    let clock = isWhole || added.isWrite || !added.reads.isEmpty ? store.shard.clockToFollow : 0
     prepared.validUntil = min(
       prepared.validUntil, validUntil, isWhole ? store.shard.table.nextDeadline ?? .max : .max)
     let patterns = trial.calls.first { $0.kind == .keepTogether }?.loans.map(\.key) ?? []
@@ -288,10 +300,11 @@ final class TransactionParticipant {
     let tried = triedWrites[id] ?? TriedWrites()
     triedWrites[id] = tried
     store.slowLog?.beginStep(of: ticket.id, in: context.group)
-    let results = shares.at(prepared.attempt.time, context) { runner.trial(trial.calls, tried, $0) }
+    let results = shares.at(prepared.attempt.time, context) { runner.trial(calls, tried, $0) }
+    if store.plantedBug != .dropsRetainedCalls { workspaces.retain(trial.calls, of: id) }
     return StepResult(
       replies: TrialResults(results: results, room: UInt64(clamping: store.room(context))).encoded,
-      number: store.logTime, validUntil: validUntil)
+      number: store.logTime, validUntil: validUntil, clock: clock)
   }
 
   private func fetch(_ fetch: Fetch, _ context: ApplyContext) -> StepResult {
@@ -335,7 +348,8 @@ final class TransactionParticipant {
       if let workspace {
         let calls = commit.writeBack.commands
         return CallRunner(store: store, id: commit.id, slots: workspace.slots).commit(
-          [Call](decoding: calls.rawSpan) ?? [], tried ?? TriedWrites(), context)
+          workspaces.expand([Call](decoding: calls.rawSpan) ?? [], of: commit.id),
+          tried ?? TriedWrites(), context)
       }
       if let writes {
         shares.install(writes.values, writes.journal, inPlaceOf: prepared.redo)

@@ -69,6 +69,39 @@ final class Workspaces {
     return !discarded.isEmpty
   }
 
+  // MARK: - Retained calls
+
+  /// The staged values that hold them. Calls are numbered far below it, and transfers far above.
+  private static let retainedNumber: UInt32 = 1 << 31
+
+  /// Keeps the large commands that a trial has brought.
+  func retain(_ calls: [Call], of id: TransactionID) {
+    for call in calls where call.kind == .retained && !call.isReplay {
+      let name = call.number.encoded
+      let bytes = call.bytes
+      values(Self.retainedNumber, of: id).shard.table.put(
+        name.rawSpan, bytes.rawSpan, deadline: nil)
+    }
+  }
+
+  /// The calls with a plain command in place of each retained one.
+  func expand(_ calls: [Call], of id: TransactionID) -> [Call] {
+    // A shard's table is borrowed only for the length of a call.
+    func command(_ name: [UInt8], in table: borrowing Table) -> [UInt8] {
+      guard let entry = table.find(name.rawSpan) else { return [] }
+      return entry.value.array
+    }
+    var calls = calls
+    for index in calls.indices where calls[index].kind == .retained {
+      calls[index].kind = .command
+      guard calls[index].isReplay, let retained = all[id]?.staged[Self.retainedNumber] else {
+        continue
+      }
+      calls[index].bytes = command(calls[index].number.encoded, in: retained.shard.table)
+    }
+    return calls
+  }
+
   // MARK: - Snapshots
 
   /// A workspace, or a part of the snapshot of some of its staged values.
