@@ -18,12 +18,11 @@ extension Group {
 
   /// Proposes the queued requests, unless they are held for a larger batch, and starts to confirm
   /// the queries.
-  ///
-  /// - Parameter commitWait: See `CommitWait`.
-  func iterationEnding(isBatching: Bool, commitWait: UInt64, now: UInt64) {
+  func iterationEnding(isBatching: Bool, commitWait: CommitWait, now: UInt64) {
     if !isBatching, now >= heldUntil, !incoming.isEmpty || !queries.overdue.isEmpty {
-      if now < proposedAt + commitWait, queries.overdue.isEmpty, awaitsCommit {
-        host.scheduleIteration(within: commitWait)
+      let wait = commitWait.nanoseconds(hasManyOrigins: incoming.origins.areMany)
+      if now < proposedAt + wait, queries.overdue.isEmpty, awaitsCommit {
+        host.scheduleIteration(within: wait)
       } else {
         proposedAt = now
         wake()

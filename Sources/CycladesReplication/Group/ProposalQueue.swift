@@ -9,6 +9,7 @@ struct ProposalQueue {
     var frame: ByteSlice?
   }
 
+  private(set) var origins = RequestOrigins()
   private var requests: Deque<Request> = []
   private unowned let host: any GroupHost
   private let cluster: UInt64
@@ -18,7 +19,7 @@ struct ProposalQueue {
   private static let entryBytesTarget: Int = 1 << 20
   /// A larger request gets its own entry, because merging it would copy it.
   private static let joinedBytesMax = KeptCommand.byteCountMin
-  /// Requests of this size together are worth an entry.
+  /// Requests of this size together are worth an entry, or eight times as much from many nodes.
   private static let smallEntryBytes = 4096
 
   init(host: any GroupHost) {
@@ -34,13 +35,14 @@ struct ProposalQueue {
     var byteCount = 0
     return requests.indices.allSatisfy { index in
       byteCount += requests[index].body.byteCount
-      return byteCount < Self.smallEntryBytes
+      return byteCount < Self.smallEntryBytes * (origins.areMany ? 8 : 1)
     }
   }
 
   var bodies: [ByteSlice] { requests.map(\.body) }
 
   mutating func append(_ body: ByteSlice, frame: ByteSlice?) {
+    if let header = RequestHeader(body.span) { origins.note(header.origin) }
     requests.append(Request(body: body, frame: frame))
   }
 

@@ -402,7 +402,7 @@ extension ReplicaHost: TurnObserver {
   public func turnEnding() {
     if isStopping { return }
     let now = now
-    let commitWait = storage.commitWait.nanoseconds
+    let commitWait = storage.commitWait
     // Completions may make callers submit more. A few rounds save those an iteration of delay.
     for _ in 0..<4 {
       hasNewWork = false
