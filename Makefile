@@ -449,8 +449,9 @@ operating: package built-examples ## Test the package, caches, bad disks, the HT
 	  --start-directory Tests/Operating $(ARGS)
 
 .PHONY: sharding
-sharding: tools build ## Test that backups, recovery, eviction and jobs see transactions across shards whole.
+sharding: tools build ## Test that backups, recovery, eviction and jobs see transactions across shards whole, and their contention.
 	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/whole.py $(ARGS)
+	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/contention.py
 
 .PHONY: sizes
 sizes: tools build ## Test large values, moves and pipelines, and kill nodes in the middle of them.

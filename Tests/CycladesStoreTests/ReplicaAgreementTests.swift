@@ -25,7 +25,9 @@ struct ReplicaAgreementTests {
   }
 
   private func lent(_ key: [UInt8], by call: Harness) -> [UInt8] {
-    call.shard.shard.lend([Loan(key: key)], bytesMax: .max).values
+    var records = Reply()
+    call.shard.shard.append(Loan(key: key), to: &records)
+    return records.bytes
   }
 
   private func snapshot(of call: Harness, partBytes: Int = 1 << 16) -> [UInt8] {
@@ -122,7 +124,8 @@ struct ReplicaAgreementTests {
       #expect(apply(PackedCommand.upgrade(to: .v6), to: call).restartsDigest)
       #expect(call.shard.isComparable)
       #expect(!apply(PackedCommand.upgrade(to: .v6), to: call).restartsDigest)
-      let recut = call.shard.participant.resolve(TransactionID()).writeBacks[0].values
+      let recut = call.shard.participant.snapshot().verdict(on: TransactionID())?.writeBacks[0]
+        .values
       #expect(recut == Self.keys.flatMap { lent($0, by: original) })
     }
     let isSame = snapshot(of: original) == snapshot(of: restored)

@@ -55,27 +55,31 @@ struct SingleExecutionTests {
     }
   }
 
-  private mutating func step(_ step: TransactionStep, _ record: some BinaryRecord) throws {
+  private mutating func step<Step: TransactionStep>(_ step: Step) throws {
     restored = try restored.restored()
     Self.observe(restored)
     // The slow log would merge the runs of one transaction's steps.
     kept.shard.slowLog!.removeAll()
-    let reply = Self.apply(step.packed(record), to: kept)
+    let request = step.packed(as: Step.kind)
+    let reply = Self.apply(request, to: kept)
     keptRuns += runs(kept)
-    #expect(StepResult(decoding: reply.rawSpan)?.status == .ok)
-    #expect(reply == Self.apply(step.packed(record), to: restored))
+    let result = Result<Step.Answer, StepError>(decoding: reply.rawSpan)
+    _ = try #require(result).get()
+    #expect(reply == Self.apply(request, to: restored))
     #expect(kept.shard.stateDigest == restored.shard.stateDigest)
   }
 
   private mutating func trial(_ calls: [Call], isOpen: Bool = true) throws {
     try step(
-      .trial, Trial(attempt: attempt, isOpen: isOpen, slots: 0..<KeySlot.count, calls: calls))
+      Prepare(
+        attempt: attempt, share: Share(slots: 0..<KeySlot.count),
+        trial: Trial(isOpen: isOpen, calls: calls)))
   }
 
   private mutating func commit(_ calls: [Call] = []) throws {
     let before = kept.shard.digest
     let writes = WriteBack(commands: calls.isEmpty ? [] : calls.map(\.replayed).encoded)
-    try step(.commit, Commit(id: attempt.id, writeBack: writes))
+    try step(Commit(id: attempt.id, writeBack: writes))
     #expect(kept.shard.digest != before && kept.shard.usedBytes == restored.shard.usedBytes)
     let events = [kept, restored].map { $0.shard.takeEvents().map { "\($0.name) \($0.key)" } }
     #expect(events[0] == events[1] && !events[0].isEmpty)
@@ -98,7 +102,7 @@ struct SingleExecutionTests {
   mutating func prepared(lines: [String]) throws {
     var commands = Reply()
     for line in lines { commands.append(sized: packed(line)) }
-    try step(.prepare, Prepare(attempt: attempt, share: Share(commands: commands.bytes)))
+    try step(Prepare(attempt: attempt, share: Share(commands: commands.bytes)))
     try commit()
     #expect(keptRuns == lines && runs(restored) == lines)
   }

@@ -48,6 +48,9 @@ struct RandomPrograms {
   private static let movesDueJobs =
     "for i = 1, ARGV[1] do redis.call('ZADD', 'due', i, i * i) end while true do local job = redis.call('ZRANGE', 'due', 0, 0)[1] if not job then return 0 end redis.call('ZREM', 'due', job) redis.call('LPUSH', 'queue' .. job % 4, job) end"
 
+  private static let followsChain =
+    "local at, n = 1, 0 while at do at = redis.call('GETDEL', 'link' .. at) n = n + 1 end return n"
+
   init(seed: UInt64) { random = SplitMix(seed: seed) }
 
   private mutating func command() -> [String] {
@@ -127,13 +130,40 @@ struct RandomPrograms {
     return ([pack(commands)], commands)
   }
 
-  /// A read that combines two sorted sets, or a transaction that changes both.
+  /// A linked list of keys, or the script that follows it.
+  func chain(count: Int, isBuilt: Bool) -> (packed: [[UInt8]], words: [[String]]) {
+    let links = (1...count).flatMap { ["link\($0 * $0)", "\(($0 + 1) * ($0 + 1))"] }
+    let commands = [isBuilt ? ["EVAL", Self.followsChain, "0"] : ["MSET"] + links]
+    return ([pack(commands)], commands)
+  }
+
+  /// A read of two sorted sets, or a transaction that changes both.
   mutating func nextOnPair(isRead: Bool) -> (packed: [[UInt8]], words: [[String]]) {
     let keys = random.chance(500) ? ["{a}z", "{b}z"] : ["{b}z", "{a}z"]
     let member = "\(random.index(below: 6))"
-    let commands =
-      isRead
-      ? [["ZUNION", "2"] + keys + ["WITHSCORES"]] : keys.map { ["ZINCRBY", $0, "1", member] }
+    let reads = [
+      [["ZUNION", "2"] + keys + ["WITHSCORES"]],
+      keys.map { ["ZRANGE", $0, "0", "-1", "WITHSCORES"] },
+      [["SORT_RO", keys[0], "GET", "s*"]],
+    ]
+    let writes = isRead ? [] : keys.map { ["ZINCRBY", $0, "1", member] }
+    let commands = writes + reads[random.index(below: reads.count)]
+    return ([pack(commands, isWrapped: false)], commands)
+  }
+
+  /// A pipeline of plain SETs on few keys.
+  mutating func nextBlindWrites(includesFirstShard: Bool) -> (packed: [[UInt8]], words: [[String]])
+  {
+    let keys =
+      (0..<3).map { _ in "s\(random.index(below: Self.keysPerType))" }
+      + (includesFirstShard ? ["{06S}"] : [])
+    let commands = keys.map { ["SET", $0, "\(random.index(below: 1000))"] }
+    return (commands.map { pack([$0], isWrapped: false) }, commands)
+  }
+
+  /// A read of all their keys.
+  func readOfStrings() -> (packed: [[UInt8]], words: [[String]]) {
+    let commands = [["MGET"] + Self.keys.prefix(Self.keysPerType)]
     return ([pack(commands, isWrapped: false)], commands)
   }
 

@@ -11,7 +11,8 @@ internal import CycladesTransport
 /// must give the same replies and end with the same data.
 ///
 /// Every fourth seed has many coordinators on two hot keys, and checks that waiting costs neither
-/// attempts nor idle time. Another fourth coordinates as cluster version 6 does.
+/// attempts nor idle time. Another fourth coordinates as cluster version 6 does. Every eighth has
+/// batches of blind writes, which among themselves must never conflict. Every sixteenth has a ``CrowdCheck``.
 package final class TransactionSimulation {
   /// A coordinator with one transaction at a time, and its links to the shards.
   private final class Node: TransactionHost {
@@ -58,7 +59,7 @@ package final class TransactionSimulation {
 
   private final class Request {
     enum Kind: Equatable {
-      case transaction, pipeline, read, time
+      case transaction, pipeline, batch, chain, crowd, read, time
       case loop(runsBefore: Int)
     }
 
@@ -77,12 +78,15 @@ package final class TransactionSimulation {
       self.kind = kind
     }
 
-    var isPipeline: Bool { kind == .pipeline }
+    var isPipeline: Bool { kind == .pipeline || kind == .batch }
   }
 
   private let bug: TransactionBug?
   private let version: ClusterVersion
   private let hasHotKeys: Bool
+  private var crowd: CrowdCheck?
+  /// Of a thousand requests.
+  private let blindRate: UInt64
   private var random: SplitMix
   private var programs: RandomPrograms
   /// Two replicas of each, and the length of its log.
@@ -133,6 +137,8 @@ package final class TransactionSimulation {
     (self.bug, random, programs) = (bug, SplitMix(seed: seed), RandomPrograms(seed: seed &* 31))
     version = seed % 4 == 3 ? .v6 : .latest
     hasHotKeys = seed % 4 == 0
+    if seed % 16 == 9, Script.isSupported { crowd = CrowdCheck() }
+    blindRate = seed % 8 != 5 ? 0 : seed % 32 == 5 ? 1000 : 700
     hasAllKinds = seed % 4 == 2 && Script.isSupported
     model = makeShard(isAlone: true)
     shards = (0..<2 + random.index(below: 5)).map { _ in ([makeShard(), makeShard()], 0) }
@@ -155,8 +161,10 @@ package final class TransactionSimulation {
   private func run() -> (failure: String?, executedCount: Int) {
     let leader = makeNode()
     recover(TransactionRecovery(leader.coordinator), on: leader)
-    for _ in 0..<(hasHotKeys ? 20 : 2) + random.index(below: 4) { work(on: makeNode()) }
-    if !checksProgress, random.chance(400) {
+    for _ in 0..<(hasHotKeys ? 20 : blindRate > 0 ? 6 : 2) + random.index(below: 4) {
+      work(on: makeNode())
+    }
+    if !checksProgress, blindRate < 1000, random.chance(400) {
       let node = makeNode()
       busyCount += 1
       node.schedule(after: .milliseconds(random.index(below: 300))) { [unowned self] in
@@ -172,11 +180,17 @@ package final class TransactionSimulation {
       event.body()
       if microseconds > 600_000_000 { fail("a transaction, a lock or a staged value is left") }
     }
+    if let crowd { replay(crowd) }
     // All tables have the same seed, so their digests add up.
     if shards.reduce(0, { $0 &+ $1.replicas[0].digest }) != model.digest {
       fail("the shards have other data than a single one")
     }
     if checksProgress { checkProgress() }
+    if blindRate == 1000, faultRate == 0,
+      nodes.contains(where: { $0.coordinator.counters.conflicts > 0 })
+    {
+      fail("blind writes have conflicted")
+    }
     let times = timed.compactMap(\.time)
     if times != times.sorted() { fail("TIME has gone back between scripts on one key") }
     for node in nodes { node.coordinator.release() }
@@ -200,13 +214,20 @@ package final class TransactionSimulation {
         programs.loop(count: Self.loopLength),
         .loop(runsBefore: node.coordinator.counters.programRuns))
     }
+    if hasAllKinds, requestsLeft == 1, faultRate == 0 {
+      return Request(programs.chain(count: Self.loopLength, isBuilt: false), .chain)
+    }
+    if random.chance(blindRate) {
+      return Request(programs.nextBlindWrites(includesFirstShard: blindRate == 1000), .batch)
+    }
+    if blindRate > 0, random.chance(700) { return Request(programs.readOfStrings(), .read) }
     switch hasAllKinds ? random.index(below: 4) : nil {
     case 0: return Request(programs.nextWithTime(), .time)
     case 1: return Request(programs.nextOnPair(isRead: true), .read)
     case 2: return Request(programs.nextOnPair(isRead: false))
     default: break
     }
-    if hasHotKeys { return Request(programs.nextOnHotKeys()) }
+    if hasHotKeys || crowd != nil { return Request(programs.nextOnHotKeys()) }
     return random.chance(pipelineRate)
       ? Request(programs.nextPipeline(), .pipeline) : Request(programs.next())
   }
@@ -227,8 +248,48 @@ package final class TransactionSimulation {
   private func work(on node: Node) {
     guard requestsLeft > 0 else { return }
     requestsLeft -= 1
+    crowd != nil && random.chance(400)
+      ? sendCrowd(from: node) : send(nextRequest(of: node), from: node)
+  }
+
+  private func sendCrowd(from node: Node) {
     busyCount += 1
-    let request = nextRequest(of: node)
+    node.request = Request(([], []), .crowd)
+    var left = 1 + random.index(below: 12)
+    for _ in 0..<left {
+      let call = programs.pack([crowd!.nextCall(declaring: random.index(below: 3))])
+      node.coordinator.run(call) { [unowned self, floor = crowd!.highest] result in
+        if node.isDead { return }
+        if let message = crowd!.check(result, floor: floor, hasFaults: faultRate > 0) {
+          fail(message)
+        }
+        left -= 1
+        guard left == 0 else { return }
+        node.request = nil
+        busyCount -= 1
+        work(on: node)
+      }
+    }
+  }
+
+  /// Has the single shard run as many calls as have committed.
+  private func replay(_ crowd: CrowdCheck) {
+    let key = Array(CrowdCheck.key.utf8)
+    let owner = shards[nodes[0].table.shard(of: key.rawSpan)].replicas[0]
+    let reply = execute(programs.pack([["GET", CrowdCheck.key]]), on: owner, isWrite: false)
+    let count = max(
+      0, Int(String(decoding: reply, as: UTF8.self).split(separator: "\r\n").last!) ?? 0)
+    if count < crowd.highest || count > crowd.possibleCount {
+      fail(
+        "\(count) calls of a crowd have committed, of at least \(crowd.highest) and at most \(crowd.possibleCount)"
+      )
+    }
+    var calls = CrowdCheck()
+    for _ in 0..<count { _ = execute(programs.pack([calls.nextCall(declaring: 0)]), on: model) }
+  }
+
+  private func send(_ request: Request, from node: Node) {
+    busyCount += 1
     node.request = request
     let done: TransactionCoordinator.Completion = { [unowned self] result in
       if node.isDead { return }
@@ -241,7 +302,11 @@ package final class TransactionSimulation {
       }
       node.request = nil
       busyCount -= 1
-      work(on: node)
+      guard request.kind == .chain else { return work(on: node) }
+      let runs = node.coordinator.counters.programRuns
+      send(
+        Request(programs.chain(count: Self.loopLength, isBuilt: true), .loop(runsBefore: runs)),
+        from: node)
     }
     if request.kind == .read {
       notePossibleReplies()
@@ -253,7 +318,12 @@ package final class TransactionSimulation {
     }
     var pipeline = Pipeline()
     for packed in request.program.packed { pipeline.commands.append(sized: packed.rawSpan) }
-    node.coordinator.run(pipeline, isDeferred: true, mayWait: true) { result, _ in done(result) }
+    pipeline.count = request.program.packed.count
+    pipeline.isRead = false
+    node.coordinator.run(pipeline, isDeferred: request.kind != .batch, mayWait: true) { result, _ in
+      done(result)
+    }
+    node.coordinator.flush()
   }
 
   private func notePossibleReplies() {
@@ -337,7 +407,9 @@ package final class TransactionSimulation {
     if replies[0] != replies[1] || replicas[0].stateDigest != replicas[1].stateDigest {
       fail("replicas have diverged")
     }
-    if replicas[0].decisionCount > before, let request, request.kind != .read {
+    if replicas[0].decisionCount > before, let request, request.kind != .read,
+      request.kind != .crowd
+    {
       if request.expected != nil || request.isRefused {
         fail("\(request.program.words) has committed twice, or after its refusal")
       }

@@ -36,6 +36,7 @@ package final class TransactionWorkload: Workload {
   private var active: [(key: Int, appends: Int)]
   private(set) var keyCount = 0
   private var lastNumber = 0
+  private let overwrites = OverwriteCheck()
   /// Whether sessions are opened for a slot range, as those of jobs are.
   private let anchorsSessions: Bool
   /// Once the workload is ending: the keys whose final values are still to be read.
@@ -76,12 +77,13 @@ package final class TransactionWorkload: Workload {
   package func next(for client: PipelineClient) {
     if unread != nil { return readFinalValues(client) }
     if random.index(below: 1000) < scanRate { return readKeyspace(client) }
-    switch random.index(below: 20) {
+    switch random.index(below: 23) {
     case 0: numbered(client)
     case 1: checkExpiry(client)
     case 2 where checksHolds && random.chance(200): checkHold(client)
     case 3...5: for _ in 0..<2 + random.index(below: 6) { single(.read([someKey()]), client) }
     case 6...11: for _ in 0..<2 + random.index(below: 6) { single(someStep(), client) }
+    case 20...22: overwrites.write(random.index(below: 4), client, self)
     default: for _ in 0..<1 + random.index(below: 3) { transaction(client) }
     }
   }

@@ -10,7 +10,7 @@ struct ClientWave {
   /// The batches that do not wait after a wait in vain, and how many it will be the next time.
   private var (pause, nextPause) = (0, 0)
 
-  private static let delayMax = Duration.milliseconds(10)
+  private static let delayMax = Duration.milliseconds(25)
   private static let pauseMax = 256
   private static let clientsMin = 8
 

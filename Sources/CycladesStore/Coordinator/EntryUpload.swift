@@ -36,7 +36,7 @@ final class EntryUpload {
       { (reply: [UInt8]) in late(reply == Upload.incomplete ? [] : reply) }
     }
     coordinator.host?.submit(
-      TransactionStep.upload.packed(upload), to: shard, isWrite: true, late: late
+      upload.packed(as: StepKind.upload), to: shard, isWrite: true, late: late
     ) { outcome, reply in
       reply == Upload.incomplete ? done(.notDone(.noLeader), []) : done(outcome, reply)
     }
@@ -51,17 +51,20 @@ final class EntryUpload {
       deadline: nil, at: start, to: &records)
     stagingCount += 1
     coordinator.send(
-      .stage, Stage(id: upload.id, beginsUpload: start == 0, records: records.bytes), to: shard
-    ) { [self] outcome, result in
+      Stage(id: upload.id, beginsUpload: start == 0, records: records.bytes), to: shard
+    ) { [self] result in
       stagingCount -= 1
-      if result?.status == .ok { return advance() }
-      if case .notDone = outcome { fail(outcome) } else { fail(.notDone(.noLeader)) }
+      switch result.error {
+      case nil: advance()
+      case .unanswered(.notDone(let reason)): fail(.notDone(reason))
+      default: fail(.notDone(.noLeader))
+      }
     }
   }
 
   private func fail(_ outcome: Outcome) {
     guard let done = done.take() else { return }
-    coordinator.send(.release, Release(id: upload.id, ticket: Ticket(id: upload.id)), to: shard)
+    coordinator.send(Release(id: upload.id, ticket: Ticket(id: upload.id)), to: shard)
     done(outcome, [])
   }
 }

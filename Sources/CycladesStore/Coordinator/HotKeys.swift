@@ -9,16 +9,16 @@ final class HotKeys {
   /// How many keys of a transaction count.
   static let keysMax = 16
   private static let countMax = 4096
-  private static let scoreMax = 8
+  static let scoreMax = 16
 
   func containsAny(of hashes: @autoclosure () -> [UInt64]) -> Bool {
     !scores.isEmpty && hashes().contains { scores[$0] != nil }
   }
 
-  func note(_ hashes: [UInt64], wereContended: Bool) {
+  func note(_ hashes: [UInt64], change: Int) {
     if scores.count >= Self.countMax { scores = [:] }
     for hash in hashes {
-      let score = min((scores[hash] ?? 0) + (wereContended ? 1 : -1), Self.scoreMax)
+      let score = min((scores[hash] ?? 0) + change, Self.scoreMax)
       scores[hash] = score > 0 ? score : nil
     }
   }

@@ -6,8 +6,9 @@ internal import CycladesTransport
 /// Leaders announce their grants. The renewals keep its places, and repair a lost grant or a failover.
 final class LockWait {
   enum Ending {
-    /// It is time for an attempt.
-    case ready(wasContended: Bool)
+    /// It is time for an attempt. It has had rivals in so many shards.
+    case ready(contendedCount: Int)
+    case stalled
     case timedOut
   }
 
@@ -21,7 +22,7 @@ final class LockWait {
   private var done: ((Ending) -> Void)?
   private var positions: [Int: LockReply.Position]
   private var pendingCount = 0
-  private var wasContended = false
+  private var contended: Set<Int> = []
   private var ticks = 0
   private var ticksAsFirst = 0
 
@@ -46,7 +47,10 @@ final class LockWait {
     positions = needs.mapValues { _ in .absent }
   }
 
-  func start() {
+  func start(patience: Duration?) {
+    if let patience {
+      coordinator.host?.schedule(after: patience) { [weak self] in self?.end(.timedOut) }
+    }
     coordinator.lockWaits[id] = self
     renew()
     scheduleTick()
@@ -70,8 +74,8 @@ final class LockWait {
       coordinator.send(request, to: shard) { [self] reply in
         pendingCount -= 1
         // An attempt finds out what is wrong with the shard.
-        guard let reply else { return end(.ready(wasContended: false)) }
-        if reply.isContended { wasContended = true }
+        guard let reply = try? reply.get() else { return end() }
+        if reply.isContended { contended.insert(shard) }
         // The grant may have overtaken this reply.
         if positions[shard] != .granted { positions[shard] = reply.position }
         advance()
@@ -81,11 +85,9 @@ final class LockWait {
 
   private func advance() {
     guard pendingCount == 0, done != nil else { return }
-    if positions.values.allSatisfy({ $0 == .granted }) {
-      return end(.ready(wasContended: wasContended))
-    }
+    if positions.values.allSatisfy({ $0 == .granted }) { return end() }
     guard positions.values.contains(.stalled) else { return }
-    guard expectsStall else { return end(.ready(wasContended: false)) }
+    guard expectsStall else { return end(.stalled) }
     for shard in positions.keys.sorted() where positions[shard] != .stalled {
       positions[shard] = nil
       coordinator.send(LockRequest(action: .leave, ticket: ticket), to: shard)
@@ -102,7 +104,7 @@ final class LockWait {
     ticksAsFirst =
       positions.values.allSatisfy { $0 == .granted || $0 == .first } ? ticksAsFirst + 1 : 0
     if ticksAsFirst >= Self.ticksAsFirstMax || !needs.keys.allSatisfy(host.isReachable) {
-      return end(.ready(wasContended: wasContended))
+      return end()
     }
     if ticks >= Self.ticksMin, host.now >= deadline { return end(.timedOut) }
     // While one shard is silent, its places in the others expire.
@@ -110,8 +112,8 @@ final class LockWait {
     scheduleTick()
   }
 
-  private func end(_ ending: Ending) {
+  private func end(_ ending: Ending? = nil) {
     coordinator.lockWaits[id] = nil
-    done.take()?(ending)
+    done.take()?(ending ?? .ready(contendedCount: contended.count))
   }
 }

@@ -39,15 +39,22 @@ final class PipelineBatcher {
     /// The timeout of its members.
     let retries: Retries
 
-    init(_ coordinator: TransactionCoordinator) { retries = Retries(coordinator) }
+    init(_ retries: Retries) { self.retries = retries }
+
+    var program: TransactionProgram {
+      TransactionProgram(
+        form: .pipeline, pipeline: commands.bytes,
+        mayShareLocks: retries.coordinator.host?.version.has(.orderedWrites) == true)
+    }
   }
 
   private final class Lane {
     var waiting: Deque<Batch> = []
     var running: TransactionID?
     var wave = ClientWave()
-    /// The size of the last batch.
+    /// The size and the duration of the last batch.
     var byteCount = 0
+    var duration = Duration.zero
 
     var memberCount: Int { waiting.first?.members.count ?? 0 }
   }
@@ -55,8 +62,8 @@ final class PipelineBatcher {
   private let (reads, writes) = (Lane(), Lane())
 
   private static let batchBytes = 512 << 10
-  /// A batch that takes longer may be stuck, and holds up no others.
-  private static let waitMax = Duration.milliseconds(100)
+  /// A batch that takes much longer than the last may be stuck, and holds up no others.
+  private static let waits = Duration.milliseconds(100)...Duration.seconds(1)
 
   func add(
     _ pipeline: borrowing Pipeline, _ coordinator: TransactionCoordinator,
@@ -72,7 +79,7 @@ final class PipelineBatcher {
     _ commands: RawSpan, _ member: Member, to lane: Lane, _ coordinator: TransactionCoordinator
   ) {
     if lane.waiting.last?.commands.byteCount ?? .max >= Self.batchBytes {
-      lane.waiting.append(Batch(coordinator))
+      lane.waiting.append(Batch(Retries(coordinator)))
       lane.waiting.last!.commands.reserve(lane.byteCount)
     }
     let batch = lane.waiting.last!
@@ -110,13 +117,15 @@ final class PipelineBatcher {
       if lane.running == id { lane.running = nil }
       flush(coordinator)
     }
-    coordinator.host?.schedule(after: Self.waitMax, next)
-    let program = TransactionProgram(form: .pipeline, pipeline: batch.commands.bytes)
+    let wait = min(max(lane.duration * 3, Self.waits.lowerBound), Self.waits.upperBound)
+    coordinator.host?.schedule(after: wait, next)
+    let program = batch.program
     let retries = Retries(batchOf: batch.retries)
     let done: ValidatedRead.Completion = { [self] result, stale in
+      lane.duration = (coordinator.host?.now ?? startedAt) - startedAt
       if let host = coordinator.host,
         let delay = lane.wave.served(
-          batch.members.count, waiting: lane.memberCount, took: host.now - startedAt, at: host.now)
+          batch.members.count, waiting: lane.memberCount, took: lane.duration, at: host.now)
       {
         host.schedule(after: delay) { self.flush(coordinator) }
       }
@@ -125,33 +134,52 @@ final class PipelineBatcher {
     }
     if lane === reads { return ValidatedRead(program, retries, done).attempt() }
     let transaction = Transaction(program, retries) { done($0, []) }
-    transaction.holdsCommit = true
+    // Other batches may be waiting for its locks.
+    transaction.holdsCommit = !coordinator.hotKeys.containsAny(of: [HotKeys.pipelines])
     transaction.start()
   }
 
-  private func complete(_ batch: Batch, _ result: TransactionResult?, stale: [Bool]) {
+  private func complete(_ batch: Batch, _ result: TransactionResult?, stale: [Bool] = []) {
+    switch result {
+    case .executed(let replies): distribute(replies, of: batch, stale: stale[...])
+    case .failed(.unknown),
+      .rejected where batch.members.count == 1, .timedOut where batch.retries.isOverdue:
+      for member in batch.members { member.done(result!, 0..<0) }
+    case _ where batch.members.count == 1:
+      Self.runAlone(batch.commands.bytes, Retries(within: batch.retries), batch.members[0].done)
+    default: bisect(batch)
+    }
+  }
+
+  /// One pipeline's stalled key or long reply must not fail the others, nor cost each a transaction.
+  private func bisect(_ batch: Batch) {
+    let middle = batch.members.count / 2
+    var rest = batch.commands.bytes[...]
+    for members in [batch.members[..<middle], batch.members[middle...]] {
+      let half = Batch(batch.retries)
+      half.members = Array(members)
+      half.commands.append(contentsOf: rest.prefix(members.reduce(0) { $0 + $1.byteCount }))
+      rest = rest.dropFirst(half.commands.byteCount)
+      Transaction(half.program, Retries(batchOf: batch.retries)) { self.complete(half, $0) }.start()
+    }
+  }
+
+  private func distribute(_ replies: [UInt8], of batch: Batch, stale: ArraySlice<Bool>) {
     let all = batch.commands.bytes
-    var (offset, start, stale) = (0, 0, stale[...])
+    var (offset, start, stale) = (0, 0, stale)
     for member in batch.members {
-      let commands = all.rawSpan.extracting(offset..<offset + member.byteCount)
-      offset += member.byteCount
-      switch result {
-      case .executed(let replies):
-        let end =
-          start
-          + SizedItems.offset(
-            of: member.count, in: replies.rawSpan.extracting(droppingFirst: start))
-        if stale.prefix(member.count).contains(true) {
-          add(commands, member, to: writes, batch.retries.coordinator)
-        } else {
-          member.done(.executed(replies), start..<end)
-        }
-        (start, stale) = (end, stale.dropFirst(member.count))
-      case .failed(.unknown): member.done(.failed(.unknown), 0..<0)
-      case .rejected(let reply) where batch.members.count == 1: member.done(.rejected(reply), 0..<0)
-      // One pipeline's stalled key or long reply must not fail the others.
-      default: Self.runAlone(commands.array, Retries(within: batch.retries), member.done)
+      let end =
+        start
+        + SizedItems.offset(of: member.count, in: replies.rawSpan.extracting(droppingFirst: start))
+      if stale.prefix(member.count).contains(true) {
+        let commands = all.rawSpan.extracting(offset..<offset + member.byteCount)
+        add(commands, member, to: writes, batch.retries.coordinator)
+      } else {
+        member.done(.executed(replies), start..<end)
       }
+      offset += member.byteCount
+      start = end
+      stale = stale.dropFirst(member.count)
     }
   }
 }

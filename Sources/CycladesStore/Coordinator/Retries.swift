@@ -14,6 +14,7 @@ final class Retries {
   private var queueDeadline: Instant?
   /// The shards in whose lock queues it may have a place.
   private var queues: Set<Int> = []
+  private var isPipeline: Bool { hotKeyCandidates == [HotKeys.pipelines] }
 
   /// A long command can use up the timeout, and the next conflict should not fail for that.
   private static let countMin = 3
@@ -41,7 +42,7 @@ final class Retries {
     if hasQueues { queueDeadline = members.deadline }
   }
 
-  private var hasQueues: Bool { coordinator.host?.version.has(.lockQueues) == true }
+  var hasQueues: Bool { coordinator.host?.version.has(.lockQueues) == true }
 
   /// Makes it the youngest, before its first step. After a wait within its coordinator, it would
   /// otherwise enter the shards' queues ahead of a transaction whose turn has already come.
@@ -49,25 +50,28 @@ final class Retries {
     if hasQueues, let time = coordinator.host?.time { ticket.time = time }
   }
 
+  /// Whether it may share the attempts of another, whose timeout then applies.
+  func mayFollow(_ other: Retries) -> Bool {
+    mayWait && other.mayWait && other.deadline <= deadline + Self.shortTimeout
+  }
+
   var isOverdue: Bool { coordinator.host?.now ?? deadline >= deadline }
 
   /// Schedules the next attempt; false if it is too late for one.
-  ///
-  /// - Parameter status: why the last one failed; `nil` if a shard did not answer.
-  func schedule(after status: StepResult.Status?, _ attempt: @escaping () -> Void) -> Bool {
-    let isSlow = status == nil || status == .stalled
+  func schedule(after error: StepError, _ attempt: @escaping () -> Void) -> Bool {
+    let isConflict = error == .conflict
+    let isSlow = if case .unanswered = error { true } else { error == .stalled }
     var isOverdue = isOverdue
-    if status == .conflict, let queueDeadline, let now = coordinator.host?.now {
+    if isConflict, let queueDeadline, let now = coordinator.host?.now {
       isOverdue = now >= queueDeadline
     }
     if isSlow ? isOverdue || !mayWait : isOverdue && count >= Self.countMin {
       if mayWait { coordinator.counters.timeouts += 1 }
       return false
     }
-    if status == .conflict { coordinator.counters.conflicts += 1 }
-    if status != .conflict { leaveQueues() }
+    if isConflict { coordinator.counters.conflicts += 1 } else { leaveQueues() }
     // Claimed keys stay unused until the next attempt, so that must come soon.
-    let delay = isSlow ? 20 : status == .conflict ? min(count / 4, 5) : min(count, 20)
+    let delay = isSlow ? 20 : isConflict ? min(count / 4, 5) : min(count, 20)
     count += 1
     coordinator.host?.schedule(after: .milliseconds(delay), attempt)
     return true
@@ -75,45 +79,48 @@ final class Retries {
 
   /// The same, but after a lock the attempt first waits for its turn.
   func schedule(
-    after status: StepResult.Status?, waitingFor needs: @escaping () -> [Int: LockNeed],
+    after error: StepError, waitingFor needs: @escaping () -> [Int: LockNeed],
     _ attempt: @escaping () -> Void, timedOut: @escaping () -> Void
-  ) -> Bool {
-    guard hasQueues, status == .conflict || status == .stalled else {
-      return schedule(after: status, attempt)
+  ) {
+    let isQueued = hasQueues && (error == .conflict || error == .stalled)
+    if isQueued {
+      coordinator.hotKeys.note(hotKeyCandidates, change: isPipeline ? HotKeys.scoreMax : 2)
     }
-    return schedule(after: status) { [self] in
-      wait(for: needs(), after: status, attempt, timedOut: timedOut)
+    let isScheduled = schedule(after: error) { [self] in
+      guard isQueued else { return attempt() }
+      wait(for: needs(), expectsStall: error == .stalled, attempt, timedOut: timedOut)
     }
+    if !isScheduled { timedOut() }
   }
 
   /// Waits for its turn at some keys, and keeps its places until ``leaveQueues()``.
   ///
-  /// - Parameter status: why the last attempt failed; `nil` before the first.
+  /// - Parameter patience: ends the wait before the deadline.
   func wait(
-    for needs: [Int: LockNeed], after status: StepResult.Status? = nil,
+    for needs: [Int: LockNeed], expectsStall: Bool = false, patience: Duration? = nil,
     _ attempt: @escaping () -> Void, timedOut: @escaping () -> Void
   ) {
     guard !needs.isEmpty, let host = coordinator.host, needs.keys.allSatisfy(host.isReachable)
     else { return attempt() }
     queues.formUnion(needs.keys)
     LockWait(
-      ticket, for: needs, until: queueDeadline ?? deadline, expectsStall: status == .stalled,
-      coordinator
+      ticket, for: needs, until: queueDeadline ?? deadline, expectsStall: expectsStall, coordinator
     ) { [self] ending in
-      switch ending {
-      case .ready(let wasContended):
-        coordinator.hotKeys.note(
-          hotKeyCandidates, wereContended: wasContended || status == .conflict)
-        attempt()
-      case .timedOut:
-        if mayWait { coordinator.counters.timeouts += 1 }
-        timedOut()
+      if case .stalled = ending { return mayWait ? attempt() : timedOut() }
+      guard case .ready(let contendedCount) = ending else {
+        if mayWait, patience == nil { coordinator.counters.timeouts += 1 }
+        return timedOut()
       }
-    }.start()
+      // A batch can wait in a few shards at less cost than it can queue in all.
+      let isHot = contendedCount > (isPipeline ? needs.count / 2 : 0)
+      if patience == nil { coordinator.hotKeys.note(hotKeyCandidates, change: isHot ? 1 : -1) }
+      attempt()
+    }.start(patience: patience)
   }
 
-  func leaveQueues() {
-    if queues.isEmpty { return }
+  /// - Parameter hasCommitted: a pipeline's own steps have then removed it.
+  func leaveQueues(hasCommitted: Bool = false) {
+    if queues.isEmpty || hasCommitted && isPipeline { return }
     for shard in exchange(&queues, with: []).sorted() {
       coordinator.send(LockRequest(action: .leave, ticket: ticket), to: shard)
     }

@@ -63,23 +63,24 @@ final class ShardRetry {
   private func send(to shard: Int, isWrite: Bool = true) {
     let coordinator = retries.coordinator
     guard coordinator.host?.isReachable(shard) == true else {
-      if !retries.schedule(after: nil, attempt) { done(.failed(.notDone(.noLeader))) }
+      if !retries.schedule(after: .unreachable, attempt) { done(.failed(.notDone(.noLeader))) }
       return
     }
     if horizon?.shard != shard { horizon = nil }
-    let retry = Retry(ticket: retries.ticket, horizon: horizon?.slot ?? .max, command: packed)
-    let late = late.map { late in { (result: StepResult?) in late(result?.replies ?? []) } }
-    coordinator.send(.retry, retry, to: shard, isWrite: isWrite, late: late) {
-      [self] outcome, result in
-      guard let result else { return done(.failed(outcome)) }
-      if result.status == .ok { return done(.executed(result.replies)) }
-      if result.status == .conflict, !isWrite { horizon = horizon ?? (shard, result.slot) }
-      // Only a write leaves a claim, from which the queue learns its keys.
-      let needs = isWrite && result.status == .conflict ? [shard: LockNeed(mode: .use)] : [:]
-      let timedOut = { [self] in done(.timedOut) }
-      if !retries.schedule(after: result.status, waitingFor: { needs }, attempt, timedOut: timedOut)
-      {
-        timedOut()
+    let retry = Retry(
+      ticket: retries.ticket, horizon: horizon?.slot ?? .max, command: packed, isWrite: isWrite)
+    coordinator.send(retry, to: shard, late: late.map { late in { late((try? $0?.get()) ?? []) } })
+    { [self] result in
+      switch result {
+      case .success(let reply): done(.executed(reply))
+      case .failure(.unanswered(let outcome)): done(.failed(outcome))
+      case .failure(.pendingWrites(let slot)):
+        horizon = horizon ?? (shard, slot)
+        if !retries.schedule(after: .conflict, attempt) { done(.timedOut) }
+      case .failure(let error):
+        // The queue learns its keys from its claim.
+        let needs = error == .conflict ? [shard: LockNeed(mode: .use)] : [:]
+        retries.schedule(after: error, waitingFor: { needs }, attempt) { [self] in done(.timedOut) }
       }
     }
   }

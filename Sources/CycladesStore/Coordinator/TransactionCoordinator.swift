@@ -69,12 +69,11 @@ package enum TransactionResult {
 /// transactions strictly serializable.
 ///
 /// The coordinator stores nothing. If it dies, the participants ask the home
-/// (``TransactionRecovery``). Nobody waits for long while holding a lock, so there is no deadlock: after a
-/// conflict all locks are released, and a ``Claim`` lets the oldest transaction succeed next time.
-/// From cluster version 7, a transaction awaits its turn in the ``LockQueue`` of each shard, outside the log.
+/// (``TransactionRecovery``). A transaction that meets a lock awaits its turn in the ``LockQueue`` of
+/// each shard, outside the log.
 ///
-/// A transaction with large values, or with keys that only its scripts know, becomes an
-/// ``InteractiveTransaction``.
+/// ``OpenAttempt`` takes these steps for every transaction. What they carry comes from a
+/// ``PlannedExecution`` if the keys are known, and otherwise from an ``InteractiveExecution``.
 package final class TransactionCoordinator {
   package typealias Completion = (TransactionResult) -> Void
 
@@ -96,10 +95,17 @@ package final class TransactionCoordinator {
   let contention = LocalContention()
   let predictions = Predictions()
   let hotKeys = HotKeys()
+  /// By signature, a waiting transaction that others may join; see ``TransactionGroup``.
+  var groupLeaders: [UInt64: Transaction] = [:]
+  let readSlots = ReadSlots()
+  /// The scripts that wait for a read.
+  var lookaheads: [TransactionID: KeyCopies] = [:]
   var lockWaits: [TransactionID: LockWait] = [:]
   /// Decisions whose commits go with the next step, and so share its log entries.
-  var heldCommits: [(decision: Decision, home: Int)] = []
+  var heldCommits: [(id: TransactionID, verdict: Verdict, home: Int)] = []
   private let entryBytesMax = Knobs.current.entryBytesMax
+  /// A script with a larger argument runs at its coordinator, so that only the call that writes it is logged.
+  package let largeArgumentBytes = Knobs.current.transferPieceBytes
   private let pipelines = PipelineBatcher()
   private var lastID: TransactionID
   /// By home, the decisions that all participants have applied.
@@ -121,6 +127,8 @@ package final class TransactionCoordinator {
     host = nil
     contention.removeAll()
     lockWaits = [:]
+    groupLeaders = [:]
+    for copies in exchange(&lookaheads, with: [:]).values { copies.abandon() }
     pipelines.removeAll()
   }
 
@@ -136,7 +144,7 @@ package final class TransactionCoordinator {
     _ done: @escaping Completion
   ) {
     guard let program = TransactionProgram(packed, list) else {
-      return done(.rejected(StepResult.malformed.replies))
+      return done(.rejected(StepError.malformedReply))
     }
     let retries = Retries(self, mayWait: mayWait)
     if let retry = ShardRetry(packed, program, deferredBy: shard, retries, late: late, done) {
@@ -204,9 +212,7 @@ package final class TransactionCoordinator {
 
   /// Asks a shard's leader for its size; `nil` unless the shard is cold.
   package func measure(_ shard: Int, _ done: @escaping (Int?) -> Void) {
-    send(.measure, [UInt8](), to: shard, isWrite: false) { _, result in
-      done(result.flatMap { $0.status == .ok ? Int(clamping: $0.number) : nil })
-    }
+    send(Measure(), to: shard) { done((try? $0.get()).map(Int.init(clamping:))) }
   }
 
   /// Takes a leader's announcement, unless it is for another coordinator.
@@ -235,70 +241,70 @@ package final class TransactionCoordinator {
     host?.submit(bytes, to: shard, isWrite: isWrite, late: late, done)
   }
 
-  /// Submits a step. The result is `nil` unless the outcome is done.
-  func send(
-    _ step: TransactionStep, _ record: some BinaryRecord, to shard: Int, isWrite: Bool = true,
-    late: ((StepResult?) -> Void)? = nil, _ done: @escaping (Outcome, StepResult?) -> Void
+  private func version6Request(_ step: some Version6Step) -> [UInt8]? {
+    host?.version.has(.typedSteps) == true ? nil : step.version6Request
+  }
+
+  /// - Parameter late: gets the result, or `nil` if there is none, after an unknown outcome.
+  func send<Step: Version6Step>(
+    _ step: Step, to shard: Int, late: ((Result<Step.Answer, StepError>?) -> Void)? = nil,
+    _ done: @escaping (Result<Step.Answer, StepError>) -> Void
   ) {
     sendHeldCommits()
-    if isWrite, !applied.isEmpty { sendForget(to: shard) }
-    let late = late.map { late in { (reply: [UInt8]) in late(StepResult(decoding: reply.rawSpan)) }
-    }
-    submit(step.packed(record), to: shard, isWrite: isWrite, late: late) {
-      [self] outcome, reply in
-      let result = outcome == .done ? StepResult(decoding: reply.rawSpan) ?? .malformed : nil
-      if let result, result.status == .moved { host?.refreshTable(keeping: result.keys) }
-      done(outcome, result)
+    if step.isWrite, !applied.isEmpty { sendForget(to: shard) }
+    let old = version6Request(step)
+    let decode: ([UInt8]) -> Result<Step.Answer, StepError>? =
+      old == nil ? { Result(decoding: $0.rawSpan) } : { step.result(inVersion6: $0.rawSpan) }
+    submit(
+      old ?? step.packed(as: Step.kind), to: shard, isWrite: step.isWrite,
+      late: late.map { late in { late(decode($0)) } }
+    ) { [self] outcome, reply in
+      guard outcome == .done else { return done(.failure(.unanswered(outcome))) }
+      let result = decode(reply) ?? .failure(.malformed)
+      if case .failure(.moved(let patterns)) = result { host?.refreshTable(keeping: patterns) }
+      done(result)
     }
   }
 
-  /// Submits a read to each of some shards, and collects the results in the same order.
-  func read(
-    _ step: TransactionStep, _ reads: [(shard: Int, record: some BinaryRecord)],
-    failed: @escaping Completion,
-    _ next: @escaping ([StepResult]) -> Void
+  /// Submits a step whose loss a timeout would repair.
+  func send<Step: Version6Step>(_ step: Step, to shard: Int) {
+    let request = version6Request(step) ?? step.packed(as: Step.kind)
+    submit(request, to: shard, isWrite: step.isWrite, late: nil) { _, _ in }
+  }
+
+  /// Submits a step to each of some shards, and collects the results in the same order.
+  func send<Step: Version6Step>(
+    _ steps: [(shard: Int, step: Step)], each: ((Int, Step.Answer) -> Void)? = nil,
+    _ done: @escaping ([Result<Step.Answer, StepError>]) -> Void
   ) {
-    var results = [StepResult](repeating: StepResult(), count: reads.count)
-    var left = reads.count
-    var failure: Outcome?
-    for (index, read) in reads.enumerated() {
-      send(step, read.record, to: read.shard, isWrite: false) { outcome, result in
-        if let result { results[index] = result } else { failure = outcome }
+    if steps.isEmpty { return done([]) }
+    var results = [Result<Step.Answer, StepError>](
+      repeating: .failure(.aborted), count: steps.count)
+    var left = steps.count
+    for (index, (shard, step)) in steps.enumerated() {
+      send(step, to: shard) {
+        results[index] = $0
+        if let each, case .success(let answer) = $0 { each(shard, answer) }
         left -= 1
-        guard left == 0 else { return }
-        if let failure { failed(.failed(failure)) } else { next(results) }
+        if left == 0 { done(results) }
       }
-    }
-  }
-
-  /// Submits a write whose loss ``TransactionRecovery`` would repair.
-  func send(_ step: TransactionStep, _ record: some BinaryRecord, to shard: Int) {
-    submit(step.packed(record), to: shard, isWrite: true, late: nil) { _, _ in }
-  }
-
-  /// The reply is `nil` if the shard has not answered.
-  func send(
-    _ request: LockRequest, to shard: Int, _ done: @escaping (LockReply?) -> Void = { _ in }
-  ) {
-    sendHeldCommits()
-    submit(TransactionStep.queue.packed(request), to: shard, isWrite: false, late: nil) {
-      outcome, reply in
-      done(outcome == .done ? LockReply(decoding: reply.rawSpan) : nil)
     }
   }
 
   func sendHeldCommits() {
     if heldCommits.isEmpty { return }
-    for (decision, home) in exchange(&heldCommits, with: []) { commit(decision, home: home) }
+    for (id, verdict, home) in exchange(&heldCommits, with: []) { commit(id, verdict, home: home) }
   }
 
   /// Sends a decision to its participants, and has the home forget it if all have applied it.
-  func commit(_ decision: Decision, home: Int) {
-    let (id, count) = (decision.id, decision.writeBacks.count)
+  func commit(_ id: TransactionID, _ verdict: Verdict, home: Int) {
+    let count = verdict.writeBacks.count
     var commits: [LogEntryID] = []
-    for writeBack in decision.writeBacks {
+    for writeBack in verdict.writeBacks {
       let shard = writeBack.shard
-      commit(Commit(id: id, decidedAt: decision.slot, writeBack: writeBack)) { [self] slot in
+      let step = Commit(
+        id: id, decidedAt: verdict.slot, writeBack: writeBack, predecessors: verdict.predecessors)
+      commit(step) { [self] slot in
         commits.append(LogEntryID(shard: shard, slot: slot))
         if commits.count == count { forget(id, after: commits, home: home) }
       }
@@ -306,10 +312,10 @@ package final class TransactionCoordinator {
   }
 
   /// Has a participant apply a decision. `done` gets the log slot by which it has.
-  func commit(_ step: Commit, _ done: @escaping (UInt64) -> Void) {
-    send(.commit, step, to: Int(step.writeBack.shard)) { [self] _, result in
-      if result?.status == .unfinished { commit(step, done) }
-      if let result, result.status == .ok { done(result.slot) }
+  func commit(_ step: Commit, _ done: @escaping (LogSlot) -> Void = { _ in }) {
+    send(step, to: Int(step.writeBack.shard)) { [self] result in
+      if case .success(let slot) = result { return done(slot) }
+      if result.error == .unfinished { commit(step, done) }
     }
   }
 
@@ -323,6 +329,6 @@ package final class TransactionCoordinator {
   }
 
   private func sendForget(to home: Int) {
-    if let forget = applied.removeValue(forKey: home) { send(.forget, forget, to: home) }
+    if let forget = applied.removeValue(forKey: home) { send(forget, to: home) }
   }
 }

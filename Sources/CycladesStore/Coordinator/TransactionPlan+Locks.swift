@@ -10,12 +10,14 @@ extension TransactionPlan {
   /// By shard, the keys that an attempt needs.
   ///
   /// - Parameter locksHome: whether it is interactive.
-  func lockNeeds(locksHome: Bool, _ list: ArgumentList) -> [Int: LockNeed] {
+  func lockNeeds(locksHome: Bool = false, _ list: ArgumentList) -> [Int: LockNeed] {
     var needs: [Int: LockNeed] = [:]
     // The home of a cut is also one of its participants, whose need replaces the home's.
     for (index, part) in parts.enumerated() {
+      var footprint = part.share.footprint(list)
+      if isOrdered, index != homeIndex { footprint.orderedBy = UInt32(home) }
       needs[part.shard] = LockNeed(
-        mode: index > 0 || locksHome ? .lock : .use, footprint: part.share.footprint(list))
+        mode: index != homeIndex || locksHome ? .lock : .use, footprint: footprint)
     }
     return needs
   }

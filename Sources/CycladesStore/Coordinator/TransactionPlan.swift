@@ -25,8 +25,11 @@ struct TransactionPlan {
     fileprivate var commands = Reply()
   }
 
-  /// The home first.
   private(set) var parts: [Part] = []
+  /// 0 except in a pipeline.
+  private(set) var homeIndex = 0
+  /// Whether it is a batch of blind writes; see ``Footprint/orderedBy``.
+  private(set) var isOrdered = false
   private(set) var layout = ReplyLayout()
   /// Each key with its shard; not collected for a pipeline.
   private(set) var uses: [(hash: UInt64, shard: Int, isWrite: Bool)] = []
@@ -44,7 +47,7 @@ struct TransactionPlan {
   private var shareBytes = 0
   private var lent: Set<[UInt8]> = []
 
-  var home: Int { parts[0].shard }
+  var home: Int { parts[homeIndex].shard }
   var hasLoans: Bool { !lent.isEmpty }
 
   init(_ program: TransactionProgram, _ table: SlotTable, _ hints: Hints, _ list: ArgumentList) {
@@ -53,9 +56,14 @@ struct TransactionPlan {
     if let reassignment = program.reassignment {
       planHandover(reassignment)
     } else if program.form == .cut {
-      planCut(program.commands, list)
+      // The home has no share, so that its keys are locked too.
+      parts = [Part(shard: table.shards[0], share: Share())]
+      for shard in table.shards { _ = index(of: shard) }
     } else if program.form == .pipeline {
-      planPipeline(program.pipeline, hints, list)
+      isOrdered = program.mayShareLocks
+      planPipeline(program.pipeline, list)
+      // Batches then have the same home, in which none of them locks a key.
+      homeIndex = indices.first { $0 >= 0 } ?? 0
     } else {
       plan(program, program.commands.compactMap { UnpackedCommand($0, list) }, hints)
     }
@@ -81,17 +89,6 @@ struct TransactionPlan {
     return index
   }
 
-  /// The home has no share, so that its keys are locked too.
-  private mutating func planCut(_ probes: [[UInt8]], _ list: ArgumentList) {
-    let shards = probes.map { owner(UnpackedCommand($0, list)?.keys.first ?? []) }
-    parts = [Part(shard: shards.first ?? table.shards[0], share: Share())]
-    for shard in table.shards where probes.isEmpty { _ = index(of: shard) }
-    for (probe, shard) in zip(probes, shards) {
-      let index = add(probe, nil, to: shard)
-      parts[index].share.form = .command
-    }
-  }
-
   private mutating func planHandover(_ reassignment: Reassignment) {
     for shard in table.shards
     where !reassignment.isMerge || reassignment.slots.overlaps(table.slots(of: shard)) {
@@ -102,10 +99,9 @@ struct TransactionPlan {
   }
 
   /// Copies each command to its shard's share. One with several keys becomes a command for each.
-  private mutating func planPipeline(_ commands: [UInt8], _ hints: Hints, _ list: ArgumentList) {
+  private mutating func planPipeline(_ commands: [UInt8], _ list: ArgumentList) {
     shareBytes = commands.count * 3 / 2 / table.shards.count
     layout.codes.reserveCapacity(commands.count / 8)
-    if let shard = hints.contended { _ = index(of: shard) }
     _ = SizedItems.forEach(commands.rawSpan) { item in
       let bytes = PackedCommand.unwrapped(item)
       guard let header = PackedCommand.decode(bytes, into: list),
@@ -115,11 +111,13 @@ struct TransactionPlan {
       guard case .keys(let join) = command.scope else {
         var (positions, shard) = (command.keyPositions(ofPacked: arguments), table.shards[0])
         if let position = positions.next() { shard = table.shard(of: arguments[position]) }
+        if header.code != StoreShard.setCode || arguments.count != 2 { isOrdered = false }
         layout.begin(.single, .v2, count: 1)
         let index = place(command, in: shard)
         return parts[index].commands.append(sized: item)
       }
       let (single, step) = join == .allOK ? (Command.coded(StoreShard.setCode)!, 2) : (command, 1)
+      if join != .allOK { isOrdered = false }
       if join != .allOK, arguments.count > 1 { isDivided = true }
       layout.begin(
         join == .gather ? .elements : .init(join), header.version, count: arguments.count / step)

@@ -39,7 +39,7 @@ package final class TransactionRecovery {
       let state = store.participant.snapshot()
       for (id, prepared) in state.prepared.sorted(by: { $0.key < $1.key })
       where isOverdue(id, prepared.timeout) {
-        resolve(prepared.attempt, of: number, at: Int(prepared.home))
+        resolve(prepared, of: number)
       }
       for (id, decision) in state.decisions.sorted(by: { $0.key < $1.key })
       where isOverdue(
@@ -47,30 +47,28 @@ package final class TransactionRecovery {
         Self.decisionTimeout
           + UInt32(decision.writeBacks.reduce(0) { $0 + $1.commands.count } / 25_000))
       {
-        coordinator.commit(decision, home: number)
+        coordinator.commit(id, state.verdict(on: id)!, home: number)
       }
       for id in workspaces.keys.sorted()
       where state.prepared[id] == nil && isOverdue(id, Self.uploadTimeout) {
-        coordinator.send(.release, Release(id: id, ticket: Ticket(id: id)), to: number)
+        coordinator.send(Release(id: id, ticket: Ticket(id: id)), to: number)
       }
     }
   }
 
-  private func resolve(_ attempt: Attempt, of shard: Int, at home: Int) {
-    let release = Release(id: attempt.id, ticket: attempt.ticket)
-    if coordinator.plantedBug == .unlockOnTimeout {
-      return coordinator.send(.release, release, to: shard)
-    }
-    coordinator.send(.resolve, attempt.id, to: home) { [coordinator] _, result in
-      guard let result, result.status != .failed else { return }
+  private func resolve(_ prepared: PreparedTransaction, of shard: Int) {
+    let id = prepared.attempt.id
+    let release = Release(id: id, ticket: prepared.attempt.ticket)
+    if coordinator.plantedBug == .unlockOnTimeout { return coordinator.send(release, to: shard) }
+    let step = Resolve(id: id, isOrdered: prepared.footprint.orderedBy != nil)
+    coordinator.send(step, to: Int(prepared.home)) { [coordinator] result in
+      guard result.error ?? .aborted == .aborted else { return }
       coordinator.counters.recovered += 1
-      if let writeBack = result.writeBacks.first(where: { $0.shard == shard }) {
-        coordinator.commit(Commit(id: attempt.id, decidedAt: result.slot, writeBack: writeBack)) {
-          _ in
-        }
-      } else {
-        coordinator.send(.release, release, to: shard)
+      guard var commit = try? result.get().commit(of: id, in: UInt32(shard)) else {
+        return coordinator.send(release, to: shard)
       }
+      if coordinator.plantedBug == .recoversOutOfOrder { commit.predecessors = [] }
+      coordinator.commit(commit)
     }
   }
 }

@@ -1,9 +1,26 @@
 internal import CycladesStateMachine
+internal import CycladesTransport
+
+/// By shard, a log slot that a recent read has found applied.
+final class ReadSlots {
+  private var slots: [Int: (slot: LogSlot, until: Instant)] = [:]
+
+  private static let lifetime = Duration.milliseconds(250)
+
+  func slot(of shard: Int, at now: Instant) -> LogSlot? {
+    slots[shard].flatMap { now < $0.until ? $0.slot : nil }
+  }
+
+  func note(_ slot: LogSlot, of shard: Int, at now: Instant) {
+    slots[shard] = (slot, now + Self.lifetime)
+  }
+}
 
 /// Reads keys of several shards as of one moment, without locks or log entries.
 ///
 /// It reads all shards, and then asks each whether one of the keys has changed or is locked. If not, all
 /// values were current between the two rounds. Otherwise the caller reads again under shared locks.
+/// The first round suffices if no key has changed since an earlier read, and so since this one began.
 ///
 /// DBSIZE and KEYS are valid if no shard has applied anything between the rounds. Otherwise they are
 /// read again while all shards are locked against writes, but still outside the log.
@@ -33,44 +50,45 @@ final class ValidatedRead {
       else { return done(nil, []) }
       return CombinedRead(program, retries) { [done] in done($0, []) }.attempt()
     }
-    guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else { return retry(after: nil) }
-    let request = host.version.has(.identifiedReads) ? retries.ticket.id : nil
+    guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else {
+      return retry(after: .unreachable)
+    }
+    let isWhole = program.form == .command && plan.uses.isEmpty
+    let startedAt = host.now
     let reads = plan.parts.map {
-      ShareRead(share: $0.share, horizon: horizons[$0.shard] ?? .max, request: request)
+      ShareRead(
+        share: $0.share, horizon: horizons[$0.shard] ?? .max,
+        unchangedSince: isWhole ? nil : coordinator.readSlots.slot(of: $0.shard, at: startedAt),
+        request: retries.ticket.id)
     }
     ask(plan, reads) { [self] results in
-      for (part, result) in zip(plan.parts, results) where result.status == .conflict {
-        horizons[part.shard] = horizons[part.shard] ?? result.slot
-      }
-      if let other = results.first(where: { $0.status != .ok }) {
-        return other.status == .failed
-          ? done(.rejected(other.replies), []) : retry(after: other.status)
+      for (part, result) in zip(plan.parts, results) {
+        coordinator.readSlots.note(result.slot, of: part.shard, at: startedAt)
       }
       let reply = TransactionResult.executed(
         plan.layout.reply(program.form, results.map(\.replies), seed: coordinator.nextID().digest))
-      if coordinator.plantedBug == .unvalidatedRead {
-        return done(reply, [])
+      let isValid = results.allSatisfy {
+        !$0.marks.isEmpty && (!$0.marks.contains(1) || coordinator.plantedBug == .ignoresMarks)
       }
-      if program.form == .command, plan.uses.isEmpty {
-        return validateKeyspace(plan, results, reply)
+      if isValid || coordinator.plantedBug == .unvalidatedRead { return done(reply, []) }
+      if isWhole { return validateKeyspace(plan, results, reply) }
+      let checks = zip(plan.parts, results).map {
+        ShareRead(share: $0.share, unchangedSince: $1.slot, onlyValidates: true)
       }
-      ask(
-        plan, zip(plan.parts, results).map { ShareRead(share: $0.share, unchangedSince: $1.slot) }
-      ) { [self] in
-        done(reply, plan.layout.marked($0.map(\.values)))
-      }
+      ask(plan, checks) { [self] in done(reply, plan.layout.marked($0.map(\.marks))) }
     }
   }
 
   private func validateKeyspace(
-    _ plan: TransactionPlan, _ first: [StepResult], _ reply: TransactionResult
+    _ plan: TransactionPlan, _ first: [ShareRead.Answer], _ reply: TransactionResult
   ) {
     guard plan.parts.count > 1, !isUnderCut,
       PackedCommand.command(of: program.commands[0])?.name != "randomkey"
     else { return done(reply, [false]) }
     // A read with a horizon may have passed a transaction that is half applied.
     guard horizons.isEmpty else { return readUnderCut() }
-    ask(plan, plan.parts.map { _ in ShareRead(unchangedSince: 0) }) { [self] second in
+    ask(plan, plan.parts.map { _ in ShareRead(unchangedSince: 0, onlyValidates: true) }) {
+      [self] second in
       first.map(\.slot) == second.map(\.slot) ? done(reply, [false]) : readUnderCut()
     }
   }
@@ -90,16 +108,25 @@ final class ValidatedRead {
     }
   }
 
-  private func retry(after status: StepResult.Status?) {
-    if retries.schedule(after: status, attempt) { return }
-    done(status == nil ? .failed(.notDone(.noLeader)) : .timedOut, [])
+  private func retry(after error: StepError) {
+    if retries.schedule(after: error, attempt) { return }
+    done(error == .unreachable ? .failed(.notDone(.noLeader)) : .timedOut, [])
   }
 
   private func ask(
-    _ plan: TransactionPlan, _ reads: [ShareRead], _ next: @escaping ([StepResult]) -> Void
+    _ plan: TransactionPlan, _ reads: [ShareRead], _ next: @escaping ([ShareRead.Answer]) -> Void
   ) {
-    retries.coordinator.read(
-      .read, zip(plan.parts, reads).map { ($0.shard, $1) }, failed: { [done] in done($0, []) }, next
-    )
+    retries.coordinator.send(zip(plan.parts, reads).map { ($0.shard, $1) }) { [self] results in
+      for case (let part, .failure(.pendingWrites(let slot))) in zip(plan.parts, results) {
+        horizons[part.shard] = horizons[part.shard] ?? slot
+      }
+      switch StepError.gravest(in: results) {
+      case nil: next(results.compactMap { try? $0.get() })
+      case .unanswered(let outcome): done(.failed(outcome), [])
+      case .failed(let reply): done(.rejected(reply), [])
+      case .pendingWrites: retry(after: .conflict)
+      case let error?: retry(after: error)
+      }
+    }
   }
 }

@@ -8,8 +8,8 @@ extension StoreShard {
     let (tag, command) = (ConnectionTag(bytes), ConnectionTag.removed(from: bytes))
     if let tag, participant.defers(tag, mayWrite: mayWrite) {
       shard.deferral = .conflict
-    } else if PackedCommand.code(of: command) == TransactionStep.code {
-      return participant.perform(command, context, mayWrite: mayWrite, &reply)
+    } else if PackedCommand.code(of: command) == StepKind.code {
+      return StepServer(store: self, context: context, mayWrite: mayWrite).perform(command, &reply)
     } else {
       let meter = shard.observers.meter
       let isSampled = meter?.begin(command) == true

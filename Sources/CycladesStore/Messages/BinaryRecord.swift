@@ -3,7 +3,7 @@ internal import CycladesStateMachine
 /// A value with a binary encoding for log entries, replies and snapshots.
 ///
 /// Integers are little-endian. An array is a 32-bit count and its elements, an optional a flag byte
-/// and its value, and a struct its fields in the order of `encode`.
+/// and its value, and a struct its fields in order.
 protocol BinaryRecord {
   init(from reader: inout ByteReader) throws(RecordError)
   func encode(to bytes: inout Reply)
@@ -117,9 +117,63 @@ extension Range: BinaryRecord where Bound == Int {
   }
 }
 
-extension ByteReader {
-  @_lifetime(self: copy self)
-  mutating func decode<T: BinaryRecord>(into value: inout T) throws(RecordError) {
-    value = try T(from: &self)
+/// A struct whose encoding is its fields. Their order is fixed, because logs and snapshots have it.
+protocol FieldRecord: BinaryRecord {
+  init()
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError)
+}
+
+extension FieldRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    try fields(&reader)
   }
+
+  func encode(to bytes: inout Reply) {
+    var record = self
+    try? record.fields(&bytes)
+  }
+}
+
+/// Decodes into fields or encodes them, so that a record lists them once.
+protocol FieldCoder: ~Escapable {
+  @_lifetime(self: copy self)
+  mutating func code(_ field: inout some BinaryRecord) throws(RecordError)
+}
+
+extension FieldCoder where Self: ~Escapable {
+  @_lifetime(self: copy self)
+  mutating func code(_ a: inout some BinaryRecord, _ b: inout some BinaryRecord) throws(RecordError)
+  {
+    try code(&a)
+    try code(&b)
+  }
+
+  @_lifetime(self: copy self)
+  mutating func code(
+    _ a: inout some BinaryRecord, _ b: inout some BinaryRecord, _ c: inout some BinaryRecord
+  ) throws(RecordError) {
+    try code(&a, &b)
+    try code(&c)
+  }
+
+  @_lifetime(self: copy self)
+  mutating func code(
+    _ a: inout some BinaryRecord, _ b: inout some BinaryRecord, _ c: inout some BinaryRecord,
+    _ d: inout some BinaryRecord
+  ) throws(RecordError) {
+    try code(&a, &b, &c)
+    try code(&d)
+  }
+}
+
+extension ByteReader: FieldCoder {
+  @_lifetime(self: copy self)
+  mutating func code<Field: BinaryRecord>(_ field: inout Field) throws(RecordError) {
+    field = try Field(from: &self)
+  }
+}
+
+extension Reply: FieldCoder {
+  mutating func code(_ field: inout some BinaryRecord) { field.encode(to: &self) }
 }

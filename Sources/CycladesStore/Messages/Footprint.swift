@@ -1,13 +1,26 @@
 internal import CycladesRing
+internal import CycladesStateMachine
 
 /// The keys that a command or a share uses, as hashes. A collision only causes a needless conflict.
-struct Footprint {
-  enum Access: UInt8, BinaryRecord { case unused, read, write }
+struct Footprint: FieldRecord {
+  enum Access: UInt8 { case unused, read, write }
 
   var reads: [UInt64] = []
   var writes: [UInt64] = []
   /// How it uses the shard as a whole, as DBSIZE and FLUSHDB do.
   var whole = Access.unused
+  /// For blind writes, their home. Those with the same home share their locks: they read nothing, and
+  /// every shard applies them in the order of that home's decisions.
+  var orderedBy: UInt32?
+
+  private static let orderedFlag: UInt8 = 0x80
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    var flags = whole.rawValue | (orderedBy == nil ? 0 : Self.orderedFlag)
+    try coder.code(&reads, &writes, &flags)
+    whole = Access(rawValue: flags & ~Self.orderedFlag) ?? .write
+    if flags & Self.orderedFlag != 0 { try coder.code(&orderedBy) }
+  }
 
   var isWrite: Bool { !writes.isEmpty || whole == .write }
 
@@ -37,6 +50,7 @@ struct Footprint {
   }
 
   func conflicts(with other: Footprint) -> Bool {
+    if orderedBy != nil, orderedBy == other.orderedBy { return false }
     if reads.count + writes.count > other.reads.count + other.writes.count {
       return other.conflicts(with: self)
     }

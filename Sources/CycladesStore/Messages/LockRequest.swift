@@ -9,6 +9,8 @@ struct LockNeed {
     case use
     /// It will add them to the locks that it holds.
     case extend
+    /// It holds its locks in other shards, for a bounded time.
+    case resume
   }
 
   var mode = Mode.lock
@@ -17,7 +19,10 @@ struct LockNeed {
 }
 
 /// A request to a shard's ``LockQueue``, from cluster version 7. It is a read, and in no log.
-struct LockRequest {
+struct LockRequest: TransactionStep {
+  typealias Answer = LockReply
+  static let kind = StepKind.queue
+
   enum Action: UInt8, BinaryRecord { case join, renew, leave }
 
   var action = Action.join
@@ -25,10 +30,17 @@ struct LockRequest {
   /// What to announce when its turn has come.
   var grant = LockGrant()
   var need = LockNeed()
+
+  var isWrite: Bool { false }
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&action, &ticket, &grant, &need.mode)
+    try coder.code(&need.footprint)
+  }
 }
 
 /// The reply to a ``LockRequest``.
-struct LockReply {
+struct LockReply: FieldRecord {
   enum Position: UInt8, BinaryRecord {
     case granted
     /// It waits only for locks and claims.
@@ -44,62 +56,23 @@ struct LockReply {
   var position = Position.absent
   /// Whether it waits for more than the previous transaction of its own coordinator.
   var isContended = false
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&position, &isContended)
+  }
 }
 
 /// Tells a coordinator that the turn of one of its transactions has come in a shard.
-package struct LockGrant: Sendable {
+package struct LockGrant: Sendable, FieldRecord {
   package internal(set) var node: UInt32 = 0
   var shard: UInt32 = 0
   var wait = TransactionID()
 
   package var bytes: [UInt8] { encoded }
-}
 
-extension LockGrant: BinaryRecord {
-  package init?(bytes: RawSpan) { self.init(decoding: bytes) }
+  package static func decoding(_ bytes: RawSpan) -> Self? { Self(decoding: bytes) }
 
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &node)
-    try reader.decode(into: &shard)
-    try reader.decode(into: &wait)
-  }
-
-  func encode(to bytes: inout Reply) {
-    node.encode(to: &bytes)
-    shard.encode(to: &bytes)
-    wait.encode(to: &bytes)
-  }
-}
-
-extension LockRequest: BinaryRecord {
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &action)
-    try reader.decode(into: &ticket)
-    try reader.decode(into: &grant)
-    try reader.decode(into: &need.mode)
-    try reader.decode(into: &need.footprint)
-  }
-
-  func encode(to bytes: inout Reply) {
-    action.encode(to: &bytes)
-    ticket.encode(to: &bytes)
-    grant.encode(to: &bytes)
-    need.mode.encode(to: &bytes)
-    need.footprint.encode(to: &bytes)
-  }
-}
-
-extension LockReply: BinaryRecord {
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &position)
-    try reader.decode(into: &isContended)
-  }
-
-  func encode(to bytes: inout Reply) {
-    position.encode(to: &bytes)
-    isContended.encode(to: &bytes)
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&node, &shard, &wait)
   }
 }

@@ -1,14 +1,14 @@
 internal import CycladesStateMachine
 
 /// One shard's part of a transaction.
-struct Share {
+struct Share: FieldRecord {
   /// What the client sent.
   enum Form: UInt8, BinaryRecord {
     case command
     case multi
     /// Independent commands that must take effect in their order.
     case pipeline
-    /// Locks against writes while a read or a copy runs: all shards, or the keys of a program's commands.
+    /// Locks all shards against writes while a read or a copy runs.
     case cut
   }
 
@@ -30,10 +30,15 @@ struct Share {
     form == .multi
       ? Array("-EXECABORT Transaction discarded because of: ".utf8) + error.dropFirst() : error
   }
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&form, &isRESP3, &slots, &watched)
+    try coder.code(&commands, &loans, &reassignment)
+  }
 }
 
 /// A key whose value goes to the home shard, because a command there combines it with other keys.
-struct Loan: Hashable {
+struct Loan: Hashable, FieldRecord {
   /// How much of the value the command needs. A pop from a long queue lends only its end.
   enum Extent: UInt8, BinaryRecord {
     case whole
@@ -56,10 +61,15 @@ struct Loan: Hashable {
   static let tooLarge = Array(
     ("-ERR the command would move more than 32 MiB between shards; give its keys the same {tag}, "
       + "or use --keep-together\r\n").utf8)
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&key, &isWritable, &extent, &count)
+    try coder.code(&member)
+  }
 }
 
 /// Makes the home shard the permanent owner of some keys of the other participants.
-struct Reassignment {
+struct Reassignment: FieldRecord {
   /// The new patterns of `--keep-together`. Without any, this is a merge.
   var patterns: [[UInt8]] = []
   /// The slots of the merged shard.
@@ -68,10 +78,14 @@ struct Reassignment {
   var round: UInt32 = 0
 
   var isMerge: Bool { patterns.isEmpty }
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&patterns, &slots, &round)
+  }
 }
 
 /// What the home shard has changed in the keys that one participant lent.
-struct WriteBack {
+struct WriteBack: FieldRecord {
   var shard: UInt32 = 0
   /// The keys that are replaced, and their values as ``KeyTransfer`` records.
   var keys: [[UInt8]] = []
@@ -80,9 +94,13 @@ struct WriteBack {
   var commands: [UInt8] = []
 
   /// From cluster version 7, a command with this code has the last time that a script has seen.
-  static let clockCode = TransactionStep.code
+  static let clockCode = StepKind.code
 
   mutating func append(clock: UInt64) {
     commands += PackedCommand.pack(code: Self.clockCode, [clock.encoded], .v2).encoded
+  }
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&shard, &keys, &values, &commands)
   }
 }

@@ -50,7 +50,7 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case patternsUnlocked
   /// A script of a pipeline uses keys that it has not declared, and that are not locked.
   case scriptLeavesItsKeys
-  /// A pipeline gives up its locks before it asks a shard again, but keeps the votes.
+  /// A pipeline gives up its locks while it waits in one shard, but keeps the votes.
   case repeatsWithoutLocks
   /// A lock queue lets every waiter try at once.
   case grantsAtOnce
@@ -70,6 +70,22 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case clockStaysBehind
   /// The copies of keys miss the script's writes.
   case copiesIgnoreWrites
+  /// A shard applies blind writes in the order in which their commits arrive.
+  case ignoresPredecessors
+  /// Blind writes share their locks although different homes order them.
+  case sharesAcrossHomes
+  /// A recovered commit has no predecessors.
+  case recoversOutOfOrder
+  /// A read takes its first round for validated, whatever the marks say.
+  case ignoresMarks
+  /// A read within a transaction runs on keys as they were before that changed them.
+  case readsStaleOperands
+  /// A script never reads ahead of its locks.
+  case noLookahead
+  /// All transactions of a group get the reply of the first.
+  case groupSharesReply
+  /// The members of a group run again although it may have committed.
+  case groupRepeatsUnknown
 
   /// Those of interactive transactions and pipelines, which have a simulation of their own.
   package static let interactive = allCases.drop { $0 != .trialDropsLocks }

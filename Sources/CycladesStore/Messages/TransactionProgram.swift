@@ -71,6 +71,10 @@ struct TransactionProgram {
   /// Whether it was an attempt of a queued waiter.
   var isQueuedAttempt = false
   var reassignment: Reassignment?
+  /// Set for batches of pipelines, which are so few that each commit can name the open ones.
+  var mayShareLocks = false
+
+  var isReadOnly: Bool { commands.allSatisfy { PackedCommand.command(of: $0)?.isReadOnly == true } }
 
   var hasScripts: Bool {
     commands.contains { PackedCommand.command(of: $0)?.flags.contains(.script) == true }

@@ -73,8 +73,10 @@ package enum VersionGate {
 
   // Version 7, unreleased. Removable once the logs and nodes of 0.3.0 are no longer supported.
 
-  /// A read across shards names its request, so that the slow log recognises a retry.
-  case identifiedReads
+  /// Transactions have one set of steps, with typed results; see the folder `Version6`.
+  case typedSteps
+  /// Batches of blind writes share their locks, and their home orders them.
+  case orderedWrites
   /// An eviction spares keys that have changed since they were chosen, and stops at a size.
   case conditionalEvictions
   /// A `SETBIT` that changes nothing breaks no `WATCH`.
@@ -106,7 +108,8 @@ package enum VersionGate {
     case .contentOnlyResults, .trackedEvictions, .verifiedExportSlots, .interactiveTransactions,
       .orderedSmallCollections, .grantedTurns, .largeElements:
       .v6
-    case .identifiedReads, .conditionalEvictions, .unwatchedNoOps, .undefinedWeightedScores,
+    case .typedSteps, .orderedWrites, .conditionalEvictions, .unwatchedNoOps,
+      .undefinedWeightedScores,
       .boundPerCommand, .lockQueues, .unloggedLoans, .sharedScriptTime, .retainedCalls, .keyCopies:
       .v7
     }

@@ -20,6 +20,9 @@ final class CommandScope {
   var router: (any CallRouter)?
 }
 
+/// Why a shard returns a command to its sender.
+enum Deferral { case conflict, moved, needsKeys }
+
 /// The hash slots of a script's declared keys. Most scripts have one, which needs no allocation.
 struct DeclaredSlots {
   private var first: KeySlot?

@@ -23,7 +23,7 @@ struct Shard: ~Copyable {
   var plantedBug: TransactionBug?
   var scope = CommandScope()
   /// Why the current command goes back to its sender, if it does.
-  var deferral: StepResult.Status?
+  var deferral: Deferral?
   /// The blocked clients of all nodes, from cluster version 3.
   var waiters = WaitQueues()
   /// Counts random draws, so that consecutive ones differ.

@@ -1,7 +1,7 @@
 internal import CycladesStateMachine
 
 /// What a shard knows of its place in the keyspace, from cluster version 5.
-struct SlotAssignment: Equatable {
+struct SlotAssignment: Equatable, FieldRecord {
   /// The slots that it last acquired. Without them it trusts nodes to send it no others, which holds
   /// for a shard that has only ever lost slots.
   var slots: Range<Int>?
@@ -18,19 +18,8 @@ struct SlotAssignment: Equatable {
   mutating func add(_ more: [[UInt8]]) {
     for pattern in more where !patterns.contains(pattern) { patterns.append(pattern) }
   }
-}
 
-extension SlotAssignment: BinaryRecord {
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &slots)
-    try reader.decode(into: &generation)
-    try reader.decode(into: &patterns)
-  }
-
-  func encode(to bytes: inout Reply) {
-    slots.encode(to: &bytes)
-    generation.encode(to: &bytes)
-    patterns.encode(to: &bytes)
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&slots, &generation, &patterns)
   }
 }

@@ -1,7 +1,7 @@
 internal import CycladesStateMachine
 
 /// A participant's record of a transaction, from its vote until it learns the decision.
-struct PreparedTransaction {
+struct PreparedTransaction: FieldRecord {
   /// Its `time` is the one at which the share ran.
   var attempt = Attempt()
   var home: UInt32 = 0
@@ -16,20 +16,34 @@ struct PreparedTransaction {
   var reassignment: Reassignment?
   /// Whether it is interactive, and so may still read and write its keys. Its workspace records that.
   var isInteractive = false
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&attempt, &home, &timeout, &slot)
+    try coder.code(&preparedAt, &validUntil, &footprint, &redo)
+    try coder.code(&reassignment)
+  }
 }
 
 /// The home's record of a committed transaction, until all participants have applied it.
-struct Decision {
+struct Decision: FieldRecord {
   var id = TransactionID()
   var slot: UInt64 = 0
   var writeBacks: [WriteBack] = []
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&id, &slot, &writeBacks)
+  }
 }
 
 /// Keeps younger transactions from locking the keys that an older one, or a command, waits for.
-struct Claim {
+struct Claim: FieldRecord {
   var ticket = Ticket()
   var until: UInt64 = 0
   var footprint = Footprint()
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&ticket, &until, &footprint)
+  }
 }
 
 /// The connections that have a deferred command, with the log time at which it was deferred.
@@ -53,6 +67,8 @@ struct Fences {
 struct TransactionState {
   private(set) var prepared: [TransactionID: PreparedTransaction] = [:]
   private(set) var decisions: [TransactionID: Decision] = [:]
+  /// The decisions on blind writes that share their locks, in their order.
+  private var order: [TransactionID] = []
   /// For each coordinator, the number up to which undecided attempts are aborted. Unlike a record for
   /// each attempt, it needs no clock to bound its size.
   private var aborted: [UInt64: UInt64] = [:]
@@ -108,7 +124,7 @@ struct TransactionState {
     prepared.values.lazy.filter { $0.preparedAt + Self.stallAge < time }.map(\.footprint)
   }
 
-  func holders(of footprint: Footprint, besides ticket: Ticket) -> [TransactionID] {
+  func holders(of footprint: Footprint, besides ticket: Ticket? = nil) -> [TransactionID] {
     prepared.values.filter {
       $0.attempt.ticket != ticket && $0.footprint.conflicts(with: footprint)
     }.map(\.attempt.id)
@@ -136,7 +152,7 @@ struct TransactionState {
   /// Records that a transaction waits for keys, unless their holder is stalled.
   @discardableResult
   mutating func claim(_ footprint: Footprint, _ ticket: Ticket, at time: UInt64)
-    -> StepResult.Status
+    -> StepError
   {
     dropClaim(ticket)
     if stalledKeys(at: time).contains(where: footprint.conflicts) { return .stalled }
@@ -162,11 +178,21 @@ struct TransactionState {
     if !isAborted(id) { aborted[id.coordinator] = id.number }
   }
 
-  mutating func record(_ decision: Decision) {
+  func verdict(on id: TransactionID) -> Verdict? {
+    decisions[id].map {
+      Verdict(
+        slot: $0.slot, writeBacks: $0.writeBacks,
+        predecessors: Array(order[..<(order.firstIndex(of: id) ?? 0)]))
+    }
+  }
+
+  mutating func record(_ decision: Decision, isOrdered: Bool = false) {
+    if isOrdered { order.append(decision.id) }
     if decisions.updateValue(decision, forKey: decision.id) == nil { digest &-= decision.id.digest }
   }
 
   mutating func forget(_ id: TransactionID) {
+    if let index = order.firstIndex(of: id) { order.remove(at: index) }
     if decisions.removeValue(forKey: id) != nil { digest &+= id.digest }
   }
 }
@@ -176,9 +202,10 @@ extension TransactionState: BinaryRecord {
     self.init()
     for transaction in try [PreparedTransaction](from: &reader) { add(transaction) }
     for decision in try [Decision](from: &reader) { record(decision) }
-    try reader.decode(into: &claims)
+    try reader.code(&claims)
     aborted = try Self.pairs(from: &reader)
     fences.connections = try Self.pairs(from: &reader)
+    if !reader.isAtEnd { try reader.code(&order) }
   }
 
   func encode(to bytes: inout Reply) {
@@ -190,67 +217,11 @@ extension TransactionState: BinaryRecord {
       keys.encode(to: &bytes)
       keys.map { pairs[$0]! }.encode(to: &bytes)
     }
+    if !order.isEmpty { order.encode(to: &bytes) }
   }
 
   private static func pairs(from reader: inout ByteReader) throws(RecordError) -> [UInt64: UInt64] {
     let (keys, values) = (try [UInt64](from: &reader), try [UInt64](from: &reader))
     return Dictionary(zip(keys, values), uniquingKeysWith: max)
-  }
-}
-
-extension PreparedTransaction: BinaryRecord {
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &attempt)
-    try reader.decode(into: &home)
-    try reader.decode(into: &timeout)
-    try reader.decode(into: &slot)
-    try reader.decode(into: &preparedAt)
-    try reader.decode(into: &validUntil)
-    try reader.decode(into: &footprint)
-    try reader.decode(into: &redo)
-    try reader.decode(into: &reassignment)
-  }
-
-  func encode(to bytes: inout Reply) {
-    attempt.encode(to: &bytes)
-    home.encode(to: &bytes)
-    timeout.encode(to: &bytes)
-    slot.encode(to: &bytes)
-    preparedAt.encode(to: &bytes)
-    validUntil.encode(to: &bytes)
-    footprint.encode(to: &bytes)
-    redo.encode(to: &bytes)
-    reassignment.encode(to: &bytes)
-  }
-}
-
-extension Decision: BinaryRecord {
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &id)
-    try reader.decode(into: &slot)
-    try reader.decode(into: &writeBacks)
-  }
-
-  func encode(to bytes: inout Reply) {
-    id.encode(to: &bytes)
-    slot.encode(to: &bytes)
-    writeBacks.encode(to: &bytes)
-  }
-}
-
-extension Claim: BinaryRecord {
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &ticket)
-    try reader.decode(into: &until)
-    try reader.decode(into: &footprint)
-  }
-
-  func encode(to bytes: inout Reply) {
-    ticket.encode(to: &bytes)
-    until.encode(to: &bytes)
-    footprint.encode(to: &bytes)
   }
 }

@@ -90,8 +90,14 @@ final class Scripts {
     _ call: ScriptCall, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Bool {
     let (command, version) = (call.command, client.session.version)
-    guard let destination = router.destination(of: command, arguments, for: client) else {
+    guard var destination = router.destination(of: command, arguments, for: client) else {
       return true
+    }
+    // Without keys it has no shard of its own, and the first would log its arguments in vain.
+    if arguments.integer(2) == 0, client.port == .plain, hasLargeArgument(arguments),
+      cluster.table.shards.count > 1, cluster.version.has(.retainedCalls)
+    {
+      destination = .severalShards
     }
     let needs = call.source.needs.union(ScriptNeeds(arguments: arguments))
     // Only the log orders a read after the shard's other calls of TIME, and after the counts.
@@ -126,6 +132,12 @@ final class Scripts {
       if admission.exhausted != nil { PackedCommand.noteShortage(in: &packed) }
       return packed
     } != nil
+  }
+
+  private func hasLargeArgument(_ arguments: borrowing Arguments) -> Bool {
+    for index in 3..<arguments.count
+    where arguments[index].byteCount > cluster.coordinator.largeArgumentBytes { return true }
+    return false
   }
 
   /// Submits a packed command or transaction, with what its scripts need. Returns its sequence, or

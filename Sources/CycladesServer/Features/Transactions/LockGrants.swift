@@ -34,7 +34,7 @@ final class LockGrants: Feature {
   }
 
   func receive(_ notice: RawSpan, from peer: NodeID) {
-    if let grant = LockGrant(bytes: notice.extracting(droppingFirst: 1)) {
+    if let grant = LockGrant.decoding(notice.extracting(droppingFirst: 1)) {
       cluster.coordinator.receive(grant)
     }
   }

@@ -3,7 +3,7 @@
 /// The script takes its time from the home, often before it has all its locks. If a shard's clock was
 /// later when it granted one, the script runs again with a later time. The commit then advances the
 /// clocks of the shards that it writes.
-struct AttemptClock {
+final class AttemptClock {
   /// The first and the last time of the current run, in microseconds; `nil` unless it has asked.
   var start: UInt64?
   var end: UInt64 = 0
@@ -20,10 +20,10 @@ struct AttemptClock {
 
   var commitCalls: [Call] { start == nil ? [] : [Call(kind: .clock, bytes: end.encoded)] }
 
-  mutating func follow(_ clock: UInt64) { latest = max(latest, clock) }
+  func follow(_ clock: UInt64) { latest = max(latest, clock) }
 
   /// Returns whether a complete run must be repeated with a later time.
-  mutating func advanceIfBehind() -> Bool {
+  func advanceIfBehind() -> Bool {
     guard let start, start < latest, restartCount < Self.restartsMax else { return false }
     floor = latest
     restartCount += 1

@@ -4,15 +4,26 @@ internal import CycladesStateMachine
 ///
 /// A method returns `nil` if it needs the result of a call, or a transfer, that is still to come.
 final class CommandSplitter {
+  /// Work on large values, which takes several round trips.
+  struct Transfer: Hashable {
+    enum Work: Hashable {
+      case stage(ValueTransfer.Route)
+      case read(OperandRead.Request)
+    }
+
+    let ordinal: Int
+    let work: Work
+  }
+
   /// The transfer that must finish before the run can go on.
-  private(set) var transfer: ValueTransfer.Route?
+  private(set) var transfer: Transfer?
 
   private let graph: CallGraph
   private let table: SlotTable
-  private let list: ArgumentList
+  private let attempt: OpenAttempt
   private var random: DeterministicRandom
-  /// The transfers that have finished, and those that this run has reached.
-  private let finishedTransferCount: Int
+  /// The transfers that have finished, and how many this run has reached.
+  private let finished: [Transfer: CallResult]
   private var transferCount = 0
   /// Replies to SCAN that were read ahead, by the packed command.
   private var pages: [[UInt8]: [UInt8]] = [:]
@@ -20,20 +31,18 @@ final class CommandSplitter {
 
   private static let randomReads: Set = ["srandmember", "hrandfield", "zrandmember"]
 
-  init(
-    _ graph: CallGraph, _ table: SlotTable, _ list: ArgumentList, seed: UInt64,
-    finishedTransferCount: Int
-  ) {
-    (self.graph, self.table, self.list, self.finishedTransferCount) = (
-      graph, table, list, finishedTransferCount
-    )
-    random = DeterministicRandom(seed: seed)
+  init(_ graph: CallGraph, _ attempt: OpenAttempt, finished: [Transfer: CallResult]) {
+    self.graph = graph
+    self.attempt = attempt
+    self.finished = finished
+    table = attempt.table
+    random = DeterministicRandom(seed: attempt.id.digest)
   }
 
   private func owner(_ key: [UInt8]) -> Int { table.shard(of: key.rawSpan) }
 
   func reply(to request: UnpackedCommand, _ packed: [UInt8]) -> [UInt8]? {
-    guard let command = request.command else { return StepResult.malformed.replies }
+    guard let command = request.command else { return StepError.malformedReply }
     if command.scope == .scan { return scan(request) }
     if case .everyShard(let join) = command.scope { return everywhere(request, packed, join) }
     let keys = request.keys
@@ -175,13 +184,16 @@ final class CommandSplitter {
 
   /// The number under which the target has staged what a transfer reads.
   private func stage(_ fetch: Fetch, from source: Int, to target: Int) -> UInt32? {
+    result(of: .stage(.init(fetch: fetch, source: source, target: target)))?.value?.number
+  }
+
+  private func result(of work: Transfer.Work) -> CallResult? {
     // A guess is not worth a transfer.
     guard graph.missCount == 0, transfer == nil else { return nil }
     transferCount += 1
-    // Calls are numbered from the other end.
-    let number = UInt32.max - UInt32(transferCount)
-    if transferCount <= finishedTransferCount { return number }
-    transfer = ValueTransfer.Route(fetch: fetch, source: source, target: target, number: number)
+    let next = Transfer(ordinal: transferCount, work: work)
+    if let result = finished[next] { return result }
+    transfer = next
     return nil
   }
 
@@ -237,23 +249,42 @@ final class CommandSplitter {
       let shard =
         request.hasKeyPatterns
         ? owner(loans[0].key) : sizes.max { ($0.value, $0.key) < ($1.value, $1.key) }!.key
-      var call = Call(kind: .combine, bytes: packed)
-      for (loan, value) in zip(loans, values) where owner(loan.key) != shard {
-        guard let staged = deliver(value, of: loan.key, from: owner(loan.key), to: shard) else {
-          return nil
-        }
-        call.loans.append(loan)
-        call.values.append(staged)
-      }
-      let access = CallGraph.Access(
-        keys: request.keys.filter { owner($0) == shard },
-        isWrite: request.command?.isReadOnly == false, isWhole: request.hasKeyPatterns)
-      guard let result = graph.perform(call, in: shard, access) else { return nil }
+      let call = Call(kind: .combine, bytes: packed, loans: loans, values: values)
+      let isUnlogged = request.command?.isReadOnly == true && attempt.version.has(.unloggedLoans)
+      guard
+        let result = isUnlogged ? read(call, request, in: shard) : perform(call, request, in: shard)
+      else { return nil }
       var known = Set(loans.map(\.key))
       let missing = result.items.filter { known.insert($0).inserted }
       if missing.isEmpty { return install(result.changes, from: shard) ? result.reply : nil }
       loans += missing.map { Loan(key: $0) }
     }
+  }
+
+  private func perform(_ whole: Call, _ request: UnpackedCommand, in shard: Int) -> CallResult? {
+    var call = Call(kind: .combine, bytes: whole.bytes)
+    for (loan, value) in zip(whole.loans, whole.values) where owner(loan.key) != shard {
+      guard let staged = deliver(value, of: loan.key, from: owner(loan.key), to: shard) else {
+        return nil
+      }
+      call.loans.append(loan)
+      call.values.append(staged)
+    }
+    let access = CallGraph.Access(
+      keys: request.keys.filter { owner($0) == shard },
+      isWrite: request.command?.isReadOnly == false, isWhole: request.hasKeyPatterns)
+    return graph.perform(call, in: shard, access)
+  }
+
+  private func read(_ call: Call, _ request: UnpackedCommand, in shard: Int) -> CallResult? {
+    if call.values.allSatisfy({ $0.number == 0 }) {
+      return OperandRead.result(ofSmall: call, attempt)
+    }
+    let isChanged =
+      request.keys.contains { owner($0) == shard && graph.hasWritten($0, in: shard) }
+      && attempt.coordinator.plantedBug != .readsStaleOperands
+    return result(
+      of: .read(.init(call: call, shard: isChanged || request.hasKeyPatterns ? nil : shard)))
   }
 
   /// Stages the keys that match some patterns in the first shard.

@@ -27,7 +27,7 @@ final class Predictions {
   }
 
   /// Programs with the same first command, first argument and first key count as the same.
-  private static func hash(_ program: TransactionProgram, _ list: ArgumentList) -> UInt64? {
+  static func hash(_ program: TransactionProgram, _ list: ArgumentList) -> UInt64? {
     guard program.form != .pipeline, let packed = program.commands.first,
       let header = PackedCommand.decode(packed.rawSpan, into: list),
       let command = Command.coded(header.code), list.count > 0

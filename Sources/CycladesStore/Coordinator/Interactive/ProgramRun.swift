@@ -1,6 +1,6 @@
 internal import CycladesStateMachine
 
-/// One run of a transaction's commands and scripts at its coordinator, on the results known so far.
+/// One run of the commands and scripts of a transaction or a group at its coordinator, on the results known so far.
 ///
 /// Where a script needs a reply that is not known, it gets a guess and goes on. So one round trip tries
 /// many calls, and only a run without any guess counts.
@@ -8,7 +8,8 @@ final class ProgramRun: CallRouter {
   enum Ending {
     /// Calls must be tried, or a value transferred.
     case incomplete
-    case executed([UInt8])
+    /// The reply to each program.
+    case executed([[UInt8]])
     /// Nothing is to be written, and this is the reply.
     case rejected([UInt8])
   }
@@ -17,6 +18,9 @@ final class ProgramRun: CallRouter {
   private let splitter: CommandSplitter
   private let attempt: OpenAttempt
   private let coordinator: TransactionCoordinator
+  private let copies: KeyCopies
+  private let clock: AttemptClock
+  private var scriptCount: UInt64 = 0
   /// By command code.
   private var lastReplies: [UInt16: [UInt8]] = [:]
 
@@ -25,49 +29,72 @@ final class ProgramRun: CallRouter {
   private static let graphBytesMax = 1 << 30
   private static let time = Command.named(Array("time".utf8).rawSpan)!
 
-  init(_ graph: CallGraph, _ splitter: CommandSplitter, _ attempt: OpenAttempt) {
+  init(
+    _ graph: CallGraph, _ splitter: CommandSplitter, _ attempt: OpenAttempt, _ copies: KeyCopies,
+    _ clock: AttemptClock
+  ) {
+    self.copies = copies
+    self.clock = clock
     (self.graph, self.splitter, self.attempt, coordinator) = (
       graph, splitter, attempt, attempt.coordinator
     )
     graph.beginRun()
-    attempt.clock.start = nil
+    clock.start = nil
   }
 
   var isGuessing: Bool { graph.missCount > 0 || splitter.transfer != nil }
 
-  func run(_ program: TransactionProgram) -> Ending {
-    let share = Share(form: program.form, isRESP3: program.isRESP3)
-    var reply = Reply()
-    guard watchesHold(program.watched) else {
-      reply.appendNullArray(share.version)
+  func run(_ programs: [TransactionProgram], room: Int) -> Ending {
+    guard watchesHold(programs[0].watched) else {
+      var reply = Reply()
+      reply.appendNullArray(programs[0].isRESP3 ? .v3 : .v2)
       return .rejected(reply.bytes)
     }
-    if let reassignment = program.reassignment { splitter.keepTogether(reassignment.patterns) }
+    if let reassignment = programs[0].reassignment { splitter.keepTogether(reassignment.patterns) }
     let scripts = StoreShard(seed: 0, isAlone: true)
     scripts.shard.clusterVersion = VersionGate.interactiveTransactions.version
-    if let error = scripts.enterContext(packed: program.context) { return .rejected(error) }
     let bounds = scripts.shard.scripts.limits.memoryBytes
-    let memory = min(max(attempt.room, bounds.lowerBound), bounds.upperBound)
+    let memory = min(max(room, bounds.lowerBound), bounds.upperBound)
     scripts.shard.scripts.limits.memoryBytes = memory...memory
+    var bytesMax = min(memory, Self.graphBytesMax) + 2 * programs[0].byteCount
+    if programs.count > 1 {
+      scripts.shard.scripts.limits.steps = TransactionGroup.stepsMax
+      bytesMax = TransactionGroup.callBytesMax
+    }
     scripts.shard.scope.router = self
     _ = scripts.shard.beginCheckpoint()
     defer { scripts.shard.endCheckpoint() }
+    var replies: [[UInt8]] = []
+    for program in programs {
+      let ending = run(program, in: scripts, bytesMax: bytesMax)
+      guard case .executed(let reply) = ending else { return ending }
+      replies += reply
+    }
+    clock.end = scripts.shard.scripts.clock.lastLogged
+    return isGuessing ? .incomplete : .executed(replies)
+  }
 
+  private func run(_ program: TransactionProgram, in scripts: StoreShard, bytesMax: Int) -> Ending {
+    if let error = scripts.enterContext(packed: program.context) { return .rejected(error) }
+    defer { scripts.leaveContext() }
+    let share = Share(form: program.form)
+    var reply = Reply()
     if program.form == .multi { reply.appendArray(program.commands.count) }
-    for (index, packed) in program.commands.enumerated() where splitter.transfer == nil {
+    for packed in program.commands where splitter.transfer == nil {
       guard let request = UnpackedCommand(packed, scripts.inner) else {
-        return .rejected(StepResult.malformed.replies)
+        return .rejected(StepError.malformedReply)
       }
       var own = Reply()
       if request.isScript {
-        scripts.shard.scope.seed = attempt.id.digest &- UInt64(index)
+        scripts.shard.scope.seed = attempt.id.digest &- scriptCount
+        scriptCount += 1
         let context = ApplyContext(group: 0, slot: 0, time: attempt.time)
         scripts.perform(
           request.header, Arguments(packed.rawSpan, scripts.inner), context, mayWrite: true, &own)
       } else {
         own.append(contentsOf: splitter.reply(to: request, packed) ?? [])
       }
-      guard graph.byteCount <= min(memory, Self.graphBytesMax) + 2 * attempt.programBytes else {
+      guard graph.byteCount <= bytesMax else {
         let error =
           "-ERR the calls across shards exceed the memory limit; make fewer, or use --keep-together\r\n"
         return .rejected(share.failure(Array(error.utf8)))
@@ -77,8 +104,7 @@ final class ProgramRun: CallRouter {
       }
       reply.append(own)
     }
-    attempt.clock.end = scripts.shard.scripts.clock.lastLogged
-    return isGuessing ? .incomplete : .executed(reply.bytes)
+    return .executed([reply.bytes])
   }
 
   /// False if a watched key is known to have changed.
@@ -94,7 +120,8 @@ final class ProgramRun: CallRouter {
   // MARK: - CallRouter
 
   private var mayGuess: Bool {
-    splitter.transfer == nil && graph.missCount < Self.guessesMin + 8 * graph.recentHitCount
+    splitter.transfer == nil
+      && graph.missCount < Self.guessesMin + 8 * Int(scriptCount) + 8 * graph.recentHitCount
   }
 
   func reply(to packed: [UInt8]) -> [UInt8]? {
@@ -105,7 +132,7 @@ final class ProgramRun: CallRouter {
     if !command.hasKeySpec, isGuessing, lastReplies[command.code] == nil { return nil }
     guard let reply = splitter.reply(to: request, packed) else {
       guard command.hasKeySpec else { return nil }
-      attempt.copies.noteMiss(request)
+      copies.noteMiss(request)
       return performOnCopies(request, packed) ?? coordinator.predictions[replyTo: request]
         ?? lastReplies[command.code]
         ?? Array(":0\r\n".utf8)
@@ -121,7 +148,7 @@ final class ProgramRun: CallRouter {
       return nil
     }
     // With the seed of the shard's run, SPOP takes the same members.
-    return attempt.copies.perform(
+    return copies.perform(
       request, packed, seed: attempt.id.digest &+ UInt64(graph.lastNumber))
   }
 
@@ -136,13 +163,13 @@ final class ProgramRun: CallRouter {
 
   func startTime() -> UInt64 {
     let known =
-      if let call = attempt.clock.call {
+      if let call = clock.call {
         graph.perform(call, in: attempt.home, .init())?.reply
       } else {
         reply(toBuiltIn: Self.time, [Array("time".utf8)], .v2)
       }
     let time = known.flatMap { $0.rawSpan.unsigned } ?? attempt.time * 1000
-    if attempt.version.has(.sharedScriptTime) { attempt.clock.start = time }
+    if attempt.version.has(.sharedScriptTime) { clock.start = time }
     return time
   }
 }

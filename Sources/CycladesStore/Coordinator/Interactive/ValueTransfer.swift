@@ -2,18 +2,17 @@ internal import CycladesStateMachine
 
 /// Streams large values from one shard to another's workspace. Only a few pieces are in memory.
 final class ValueTransfer {
-  struct Route {
+  struct Route: Hashable {
     var fetch: Fetch
     let source: Int
     let target: Int
-    /// Names the staged values in the target.
-    let number: UInt32
   }
 
-  /// Gets the result of the step that has failed, or `ok`; `nil` if a shard has not answered.
-  typealias Completion = (StepResult?) -> Void
+  typealias Completion = (StepError?) -> Void
 
   private let route: Route
+  /// Names the staged values in the target.
+  private let number: UInt32
   private let attempt: OpenAttempt
   private var done: Completion?
   private var next: Fetch?
@@ -24,8 +23,9 @@ final class ValueTransfer {
 
   static let piecesInFlightMax = 8
 
-  init(_ route: Route, _ attempt: OpenAttempt, _ done: @escaping Completion) {
+  init(_ route: Route, number: UInt32, _ attempt: OpenAttempt, _ done: @escaping Completion) {
     (self.route, self.attempt, self.done, next) = (route, attempt, done, route.fetch)
+    self.number = number
     next?.id = attempt.id
   }
 
@@ -34,15 +34,17 @@ final class ValueTransfer {
       return
     }
     guard let fetch = next else {
-      if stagingCount == 0 { done.take()?(StepResult()) }
+      if stagingCount == 0 { done.take()?(nil) }
       return
     }
     isFetching = true
-    attempt.coordinator.send(.fetch, fetch, to: route.source, isWrite: false) { [self] _, result in
-      guard let result, result.status == .ok, done != nil else { return done.take()?(result) ?? () }
-      let request = result.replies
-      (isFetching, next) = (false, Fetch(decoding: request.rawSpan))
-      if !result.values.isEmpty { stage(result.values) }
+    attempt.coordinator.send(fetch, to: route.source) { [self] result in
+      guard let answer = try? result.get(), done != nil else {
+        return done.take()?(result.error) ?? ()
+      }
+      isFetching = false
+      next = answer.next
+      if !answer.records.isEmpty { stage(answer.records) }
       advance()
     }
   }
@@ -50,14 +52,14 @@ final class ValueTransfer {
   private func stage(_ records: [UInt8]) {
     stagingCount += 1
     let coordinator = attempt.coordinator
-    let step = Stage(id: attempt.id, number: route.number, records: records)
+    let step = Stage(id: attempt.id, number: number, records: records)
     isUploading = coordinator.needsUpload(
-      records.count + TransactionStep.stage.packed(Stage()).count)
-    coordinator.send(.stage, step, to: route.target) { [self] _, result in
-      guard result?.status == .ok || coordinator.plantedBug == .ignoresLostPiece else {
-        return done.take()?(result) ?? ()
+      records.count + Stage().packed(as: Stage.kind).count)
+    coordinator.send(step, to: route.target) { [self] result in
+      if let error = result.error, coordinator.plantedBug != .ignoresLostPiece {
+        return done.take()?(error) ?? ()
       }
-      attempt.note(result?.slot ?? 0, in: route.target)
+      attempt.note((try? result.get()) ?? 0, in: route.target)
       stagingCount -= 1
       advance()
     }

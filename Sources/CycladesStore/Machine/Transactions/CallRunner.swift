@@ -183,7 +183,7 @@ struct CallRunner {
 
   private func perform(_ packed: [UInt8], _ context: ApplyContext) -> [UInt8] {
     guard let header = PackedCommand.decode(packed.rawSpan, into: store.inner) else {
-      return StepResult.malformed.replies
+      return StepError.malformedReply
     }
     var reply = Reply()
     store.perform(header, Arguments(packed.rawSpan, store.inner), context, mayWrite: true, &reply)
@@ -194,7 +194,7 @@ struct CallRunner {
     guard let header = PackedCommand.decode(packed.rawSpan, into: store.inner),
       let command = Command.coded(header.code),
       command.accepts(argumentCount: store.inner.count)
-    else { return StepResult.malformed.replies }
+    else { return StepError.malformedReply }
     let arguments = Arguments(packed.rawSpan, store.inner)
     var reply = Reply()
     if command.name == "time" {

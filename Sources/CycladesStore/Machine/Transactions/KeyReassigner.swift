@@ -6,19 +6,19 @@ internal import CycladesStateMachine
 struct KeyReassigner {
   let store: StoreShard
 
-  func offer(_ reassignment: Reassignment, bytesMax: Int) -> StepResult {
+  func offer(_ reassignment: Reassignment, bytesMax: Int) throws(StepError) -> [UInt8] {
     guard !reassignment.isMerge || store.usedBytes <= bytesMax else {
-      return StepResult(status: .oversized, number: UInt64(store.usedBytes))
+      throw .oversized(loanBytes: UInt64(store.usedBytes))
     }
-    var vote = store.shard.lend(keys(of: reassignment).map { Loan(key: $0) }, bytesMax: bytesMax)
-    guard reassignment.isMerge, vote.status == .ok else { return vote }
+    let records = try store.shard.lend(
+      keys(of: reassignment).map { Loan(key: $0) }, bytesMax: bytesMax)
+    guard reassignment.isMerge else { return records }
     var values = Reply()
     values.append(store.shard.ownership.assignment.generation)
-    values.append(contentsOf: vote.values)
+    values.append(contentsOf: records)
     store.sessions.encodeHeadForTransfer(into: &values)
     for index in 0..<store.sessions.count { store.sessions.encodeForTransfer(index, into: &values) }
-    vote.values = values.bytes
-    return vote
+    return values.bytes
   }
 
   /// Sorted, because the order of a scan depends on a replica's history.
@@ -33,12 +33,12 @@ struct KeyReassigner {
   }
 
   func adopt(_ reassignment: Reassignment, from participants: [Participant], own: Range<Int>)
-    -> StepResult
+    throws(StepError) -> Verdict
   {
     guard reassignment.round < .max,
       !reassignment.isMerge || reassignment.round >= store.shard.ownership.departureRound
     else {
-      return .failed(Array("-STALE the merge is over\r\n".utf8))
+      throw .failed(reply: Array("-STALE the merge is over\r\n".utf8))
     }
     var arriving = ClientSessions()
     _ = store.shard.beginCheckpoint()
@@ -46,7 +46,7 @@ struct KeyReassigner {
       let records = values.rawSpan.extracting(droppingFirst: reassignment.isMerge ? 1 : 0)
       guard (try? KeyTransfer.take(records, into: &store.shard, &arriving)) != nil else {
         store.shard.rollBack()
-        return .malformed
+        throw .malformed
       }
     }
     store.shard.endCheckpoint()
@@ -68,7 +68,7 @@ struct KeyReassigner {
       ownership.assignment.add(reassignment.patterns)
     }
     store.shard.ownership = ownership
-    return StepResult(writeBacks: participants.map { WriteBack(shard: $0.shard) })
+    return Verdict(writeBacks: participants.map { WriteBack(shard: $0.shard) })
   }
 
   func surrender(_ reassignment: Reassignment) {

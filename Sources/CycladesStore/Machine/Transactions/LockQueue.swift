@@ -27,6 +27,8 @@ final class LockQueue {
   private final class Pass {
     var wanted = LockTable()
     var toBeLocked = LockTable()
+    /// Without those of blind writes, which share their locks.
+    var exclusive = LockTable()
     var stalled = LockTable()
   }
 
@@ -97,6 +99,7 @@ final class LockQueue {
     let state = store.participant.snapshot()
     if let claimed = state.claimedKeys(of: waiter.ticket) {
       waiter.need.footprint.formUnion(claimed)
+      if waiter.need.mode == .resume { waiter.need.footprint.orderedBy = claimed.orderedBy }
     }
     let index = waiters.lastIndex { $0.ticket < waiter.ticket }.map { $0 + 1 } ?? 0
     waiters.insert(waiter, at: index)
@@ -104,8 +107,8 @@ final class LockQueue {
     if let pass, waiter === waiters.last { visit(waiter, pass, state) } else { invalidate() }
   }
 
-  private func remove(_ ticket: Ticket) {
-    guard let waiter = byTicket.removeValue(forKey: ticket.id) else { return }
+  func remove(_ ticket: Ticket) {
+    guard !waiters.isEmpty, let waiter = byTicket.removeValue(forKey: ticket.id) else { return }
     waiters.removeAll { $0 === waiter }
     invalidate()
   }
@@ -138,6 +141,7 @@ final class LockQueue {
     // Its other keys must be served meanwhile.
     if waiter.position == .stalled { return }
     pass.wanted.add(waiter.need.footprint)
+    if waiter.need.footprint.orderedBy == nil { pass.exclusive.add(waiter.need.footprint) }
     if waiter.need.mode != .use { pass.toBeLocked.add(waiter.need.footprint) }
   }
 
@@ -149,7 +153,11 @@ final class LockQueue {
     if !pass.stalled.isEmpty, pass.stalled.blocks(keys) { return .stalled }
     switch waiter.need.mode {
     case .lock:
-      if pass.wanted.blocks(keys) { return .behind }
+      if keys.orderedBy == nil ? pass.wanted.blocks(keys) : pass.exclusive.blocks(keys) {
+        return .behind
+      }
+      fallthrough
+    case .resume:
       if state.isClaimed(keys, before: waiter.ticket) { return .first }
     case .use:
       if pass.toBeLocked.blocks(keys) { return .behind }

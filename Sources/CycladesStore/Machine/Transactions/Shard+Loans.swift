@@ -14,13 +14,19 @@ extension Shard {
       && table.usedBytes(of: key.rawSpan) > Knobs.current.inlineValueBytesMax
   }
 
-  func lend(_ loans: [Loan], bytesMax: Int) -> StepResult {
-    let whole = loans.filter { $0.extent == .whole }.map(\.key)
-    let size = whole.reduce(0) { $0 + table.usedBytes(of: $1.rawSpan) }
-    guard size <= bytesMax else { return StepResult(status: .oversized, number: size) }
+  func byteCount(of loans: [Loan]) -> UInt64 {
+    loans.filter { $0.extent == .whole }.map(\.key).reduce(0) {
+      $0 + table.usedBytes(of: $1.rawSpan)
+    }
+  }
+
+  func lend(_ loans: [Loan], bytesMax: Int) throws(StepError) -> [UInt8] {
+    if loans.isEmpty { return [] }
+    let size = byteCount(of: loans)
+    guard size <= bytesMax else { throw .oversized(loanBytes: size) }
     var values = Reply()
     for loan in loans { append(loan, to: &values) }
-    return StepResult(values: values.bytes)
+    return values.bytes
   }
 
   /// Appends the ``KeyTransfer`` records of a whole key.

@@ -1,15 +1,26 @@
 internal import CycladesStateMachine
 
 extension ShareRunner {
-  func read(_ read: ShareRead, _ context: ApplyContext) -> StepResult {
-    if let slot = read.unchangedSince { return validate(read.share, since: slot, context) }
+  func read(_ read: ShareRead, _ context: ApplyContext) throws(StepError) -> ShareRead.Answer {
+    var answer = ShareRead.Answer(slot: context.slot)
+    if let operands = read.operands {
+      answer.replies = try combine(read, operands, context)
+    } else if !read.onlyValidates {
+      answer.replies = try replies(to: read, context)
+      answer.values = try store.shard.lend(read.share.loans, bytesMax: Int(read.loanBytesMax))
+    }
+    if let slot = read.unchangedSince { answer.marks = validate(read.share, since: slot, context) }
+    return answer
+  }
+
+  private func replies(to read: ShareRead, _ context: ApplyContext) throws(StepError) -> [UInt8] {
     store.shard.scope.horizon = read.horizon
     // A pipeline has only commands with keys, whose locks the validation checks.
     let isOwned = read.share.form == .pipeline && !store.shard.isMoving
     guard
       let location = isOwned
         ? KeyLocation(footprint: Footprint()) : survey(read.share, mayWrite: false)
-    else { return moved }
+    else { throw moved }
     if location.footprint?.whole == .unused {
       if store.shard.recentWrites == nil {
         store.shard.recentWrites = RecentWrites(slot: context.slot)
@@ -17,32 +28,40 @@ extension ShareRunner {
       store.shard.recentWrites?.slot = context.slot
       store.shard.recentWrites?.lastReadAt = context.time
     } else if location.isLocked {
-      return StepResult(status: .conflict)
+      throw .pendingWrites(horizon: context.slot)
     }
     store.slowLog?.beginStep(of: read.request, in: context.group)
-    let run = run(read.share, context, mayWrite: false)
-    return run.failure.map(StepResult.failed) ?? StepResult(replies: run.replies.bytes)
+    return try replies(of: read.share, context)
   }
 
-  func lend(_ request: LoanRead, _ context: ApplyContext) -> StepResult {
-    let result = read(ShareRead(share: request.share), context)
-    guard result.status == .ok else { return result }
-    return store.shard.lend(request.share.loans, bytesMax: Int(request.loanBytesMax))
+  func replies(of share: Share, _ context: ApplyContext) throws(StepError) -> [UInt8] {
+    let run = run(share, context, mayWrite: false)
+    if let failure = run.failure { throw .failed(reply: failure) }
+    return run.replies.bytes
   }
 
   /// Runs a read on borrowed values. Only this replica does, so they must stay out of its table.
-  func combine(_ request: LoanRead, _ context: ApplyContext) -> StepResult {
-    store.shard.scope.borrowed = Set(request.borrowed)
-    guard let location = survey(request.share, mayWrite: false) else { return moved }
-    if location.isLocked, store.plantedBug != .combinesLockedKeys {
-      return StepResult(status: .conflict)
+  private func combine(_ read: ShareRead, _ operands: ShareRead.Operands, _ context: ApplyContext)
+    throws(StepError) -> [UInt8]
+  {
+    store.shard.scope.borrowed = Set(operands.keys)
+    guard let location = survey(read.share, mayWrite: false) else { throw moved }
+    let lockedAt = operands.holder.flatMap(store.participant.time)
+    if operands.holder != nil, lockedAt == nil { throw .aborted }
+    if location.isLocked, lockedAt == nil, store.plantedBug != .combinesLockedKeys {
+      throw .conflict
     }
-    // Its time stays 0, because the owners decide what has expired.
-    let scratch = StoreShard(
-      seed: request.request.digest, valueBytesMax: store.shard.valueBytesMax, isAlone: true)
-    scratch.shard.clusterVersion = store.clusterVersion
-    guard scratch.shard.install(request.values) else { return .malformed }
-    let commands = request.share.commands
+    let scratch = StoreShard(scratchFor: read.request ?? TransactionID(), store.clusterVersion)
+    guard scratch.shard.install(operands.values) else { throw .malformed }
+    at(lockedAt ?? store.logTime, context) { _ in copyKeys(of: read.share.commands, to: scratch) }
+    scratch.slowLog = store.slowLog
+    scratch.slowLog?.beginStep(of: read.request, in: context.group)
+    scratch.shard.observers.keyspaceStats.isCounting = true
+    defer { store.shard.observers.keyspaceStats += scratch.shard.observers.keyspaceStats }
+    return try ShareRunner(store: scratch).replies(of: read.share, context)
+  }
+
+  private func copyKeys(of commands: [UInt8], to scratch: StoreShard) {
     _ = SizedItems.forEach(commands.rawSpan) { bytes in
       for key in UnpackedCommand(bytes.array, store.inner)?.keys ?? []
       where !scratch.shard.table.contains(key.rawSpan) {
@@ -54,23 +73,17 @@ extension ShareRunner {
         }
       }
     }
-    scratch.slowLog = store.slowLog
-    scratch.slowLog?.beginStep(of: request.request, in: context.group)
-    scratch.shard.observers.keyspaceStats.isCounting = true
-    let run = ShareRunner(store: scratch).run(request.share, context, mayWrite: false)
-    store.shard.observers.keyspaceStats += scratch.shard.observers.keyspaceStats
-    return run.failure.map(StepResult.failed) ?? StepResult(replies: run.replies.bytes)
   }
 
-  private func validate(_ share: Share, since slot: UInt64, _ context: ApplyContext) -> StepResult {
+  private func validate(_ share: Share, since slot: UInt64, _ context: ApplyContext) -> [UInt8] {
     // Keys that have expired but are not removed yet have left no trace.
-    guard let recent = store.shard.recentWrites, !store.shard.table.hasExpiredKeys else {
-      return StepResult(status: .conflict)
-    }
+    guard let recent = store.shard.recentWrites, !store.shard.table.hasExpiredKeys,
+      slot <= context.slot
+    else { return [] }
     var marks: [UInt8] = []
     let commands = share.commands
     if slot == context.slot, store.shard.locks.isEmpty {
-      return StepResult(values: Array(repeating: 0, count: SizedItems.count(commands.rawSpan) ?? 0))
+      return Array(repeating: 0, count: SizedItems.count(commands.rawSpan) ?? 0)
     }
     _ = SizedItems.forEach(commands.rawSpan) { bytes in
       guard let header = PackedCommand.decode(bytes, into: store.inner),
@@ -92,6 +105,15 @@ extension ShareRunner {
       }
       marks.append(isValid ? 0 : 1)
     }
-    return StepResult(values: marks)
+    return marks
+  }
+}
+
+extension StoreShard {
+  /// A shard for copies of other shards' keys. Its time is 0, because their owners decide what has expired.
+  convenience init(scratchFor id: TransactionID, _ version: ClusterVersion) {
+    self.init(seed: id.digest, valueBytesMax: StoreLimits.largestValueByteCount)
+    shard.clusterVersion = version
+    shard.scope.slots = 0..<0
   }
 }

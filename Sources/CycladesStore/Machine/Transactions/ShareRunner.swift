@@ -22,10 +22,7 @@ struct ShareRunner {
   /// A long script runs on its own, so it should not take long to find that out.
   private static let pipelineStepsMax: UInt64 = 20_000_000
 
-  /// The reply to a step with keys that this shard does not own.
-  var moved: StepResult {
-    StepResult(status: .moved, keys: store.shard.ownership.assignment.patterns)
-  }
+  var moved: StepError { .moved(patterns: store.shard.ownership.assignment.patterns) }
 
   /// Finds the keys of a share; `nil` if this shard does not own them all.
   func survey(_ share: Share, mayWrite: Bool) -> KeyLocation? {
@@ -97,15 +94,15 @@ struct ShareRunner {
   }
 
   /// Runs `body` with the table's time set back.
-  func at<Result>(_ time: UInt64, _ context: ApplyContext, _ body: (ApplyContext) -> Result)
-    -> Result
-  {
+  func at<Result, Failure>(
+    _ time: UInt64, _ context: ApplyContext, _ body: (ApplyContext) throws(Failure) -> Result
+  ) throws(Failure) -> Result {
     let now = store.logTime
     store.shard.table.takeOver(at: time)
     defer { store.shard.table.takeOver(at: now) }
     var context = context
     context.time = time
-    return body(context)
+    return try body(context)
   }
 
   /// Runs the commands of a share, within the limits of a transaction.
@@ -128,7 +125,7 @@ struct ShareRunner {
       guard let header = PackedCommand.decode(bytes, into: store.inner),
         let command = Command.coded(header.code),
         command.accepts(argumentCount: store.inner.count + 1)
-      else { return run.failure = StepResult.malformed.replies }
+      else { return run.failure = StepError.malformedReply }
       let arguments = Arguments(bytes, store.inner)
       reply.removeAll()
       guard budget.admits(store.cost(of: command, arguments, in: header.database)) else {
@@ -205,53 +202,52 @@ struct ShareRunner {
   }
 
   /// Runs the home's share with the borrowed keys in the table, and undoes it unless it succeeds.
-  func runWithLoans(_ decide: Decide, _ context: ApplyContext) -> StepResult {
+  func runWithLoans(_ decide: Decide, _ context: ApplyContext) throws(StepError) -> Verdict {
     if decide.share.form == .pipeline, store.shard.scope.borrowed.isEmpty,
       let run = blindRun(decide.share)
     {
       // These cannot fail, so they need no undo log.
       redo(decide.share.commands, context, seed: 0)
-      return StepResult(
+      return Verdict(
         replies: run.replies.bytes,
         writeBacks: store.shard.writeBacks(to: decide.participants, since: [:]) ?? [])
     }
     let author = decide.attempt.author
-    if let error = store.enterContext(packed: decide.context) { return .failed(error) }
+    if let error = store.enterContext(packed: decide.context) { throw .failed(reply: error) }
     defer { store.leaveContext() }
     store.shard.observers.events.author = CommandAuthor(author.rawSpan)
     _ = store.shard.beginCheckpoint()
-    var result = StepResult.malformed
-    defer { result.status == .ok ? store.shard.endCheckpoint() : store.shard.rollBack() }
-    guard let borrowed = store.shard.borrow(from: decide.participants) else { return result }
+    var isCommitted = false
+    defer { isCommitted ? store.shard.endCheckpoint() : store.shard.rollBack() }
+    guard let borrowed = store.shard.borrow(from: decide.participants) else { throw .malformed }
     defer { store.shard.stopBorrowing(removingKeys: store.plantedBug != .keepsBorrowedKeys) }
     store.shard.scripts.clock.advance(to: decide.clock ?? 0)
     let clockBefore = store.shard.scripts.clock.lastLogged
     let run = run(decide.share, context, mayWrite: true)
     let hasCalls = store.clusterVersion.has(.interactiveTransactions)
-    if store.shard.scope.hasMetLock {
-      result = StepResult(status: .conflict)
-    } else if hasCalls, store.shard.deferral == .needsKeys,
-      !decide.mayRelocate || store.shard.scope.missing.isEmpty
-    {
-      result = StepResult(status: .needsCalls)
-    } else if !store.shard.scope.missing.isEmpty, run.failure == nil || decide.mayRelocate {
-      Coverage.mark(.scriptMissedKeys)
-      result = StepResult(status: .needsKeys, keys: store.shard.scope.missing)
-    } else if let failure = run.failure {
-      result = .failed(failure)
-    } else if decide.undo == .always || decide.undo == .onError && run.hasError {
-      result = StepResult(status: .undone, replies: run.replies.bytes)
-    } else if let writeBacks = store.shard.writeBacks(to: decide.participants, since: borrowed) {
-      result = StepResult(replies: run.replies.bytes, writeBacks: writeBacks)
-      let clock = store.shard.scripts.clock.lastLogged
-      for index in writeBacks.indices where decide.clock != nil && clock > clockBefore {
-        result.writeBacks[index].append(clock: clock)
-      }
-    } else {
-      result =
-        hasCalls ? StepResult(status: .needsCalls) : .failed(decide.share.failure(Loan.tooLarge))
+    let missing = store.shard.scope.missing
+    if store.shard.scope.hasMetLock { throw .conflict }
+    if hasCalls, store.shard.deferral == .needsKeys, !decide.mayRelocate || missing.isEmpty {
+      throw .needsCalls(loanBytes: 0)
     }
-    return result
+    if !missing.isEmpty, run.failure == nil || decide.mayRelocate {
+      Coverage.mark(.scriptMissedKeys)
+      throw .needsKeys(missing)
+    }
+    if let failure = run.failure { throw .failed(reply: failure) }
+    if decide.undo == .always || decide.undo == .onError && run.hasError {
+      throw .undone(replies: run.replies.bytes)
+    }
+    guard var writeBacks = store.shard.writeBacks(to: decide.participants, since: borrowed) else {
+      throw hasCalls
+        ? .needsCalls(loanBytes: 0) : .failed(reply: decide.share.failure(Loan.tooLarge))
+    }
+    let clock = store.shard.scripts.clock.lastLogged
+    for index in writeBacks.indices where decide.clock != nil && clock > clockBefore {
+      writeBacks[index].append(clock: clock)
+    }
+    isCommitted = true
+    return Verdict(replies: run.replies.bytes, writeBacks: writeBacks)
   }
 
   /// Commits a share by the values of its trial, in place of its redo `commands`.

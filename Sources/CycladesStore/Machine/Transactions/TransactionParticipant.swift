@@ -8,7 +8,7 @@ internal import CycladesTransport
 /// have the same effect, because their keys were locked, and time and random numbers are the trial's.
 ///
 /// The home's log has the decision: `decide` commits an attempt, or an earlier `resolve` has aborted
-/// it. The home's own keys are never locked.
+/// it. The home locks its own keys only for calls, and not for a share.
 final class TransactionParticipant {
   let workspaces = Workspaces()
   private(set) lazy var queue = LockQueue(store)
@@ -46,6 +46,9 @@ final class TransactionParticipant {
 
   /// Whether a prepared transaction moves keys of this shard for good.
   var isReassigning: Bool { state.prepared.values.contains { $0.reassignment != nil } }
+
+  /// The time at which a prepared attempt runs.
+  func time(of id: TransactionID) -> UInt64? { state.prepared[id]?.attempt.time }
 
   func hasWriters(upTo slot: UInt64) -> Bool { state.hasWriters(upTo: slot) }
 
@@ -110,70 +113,22 @@ final class TransactionParticipant {
   func commitDecided(group: UInt32, slot: UInt64, homes: (UInt32) -> TransactionParticipant?) {
     dropOutdatedTrials()
     for (id, prepared) in state.prepared {
-      let decision = homes(prepared.home)?.state.decisions[id]
-      guard let writeBack = decision?.writeBacks.first(where: { $0.shard == group }) else {
+      guard let step = homes(prepared.home)?.state.verdict(on: id)?.commit(of: id, in: group) else {
         continue
       }
       let context = ApplyContext(group: group, slot: slot, time: store.logTime)
-      while commit(Commit(id: id, writeBack: writeBack), context).status == .unfinished {}
+      while (try? commit(step, context)) == nil {}
       store.shard.resetScope()
     }
   }
 
   // MARK: - Steps
 
-  @inline(never)
-  func perform(
-    _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
-  ) {
-    let offset = TransactionStep.headerBytes
-    guard bytes.byteCount >= offset, let step = TransactionStep(rawValue: bytes.byte(offset - 1)),
-      step == .retry || mayWrite != step.isRead
-    else { return StepResult.malformed.encode(to: &reply) }
+  func beginLoggedStep() {
     // The cluster map reaches a version a moment before its shards do.
-    if mayWrite {
-      store.shard.clusterVersion = max(store.shard.clusterVersion, VersionGate.transactions.version)
-    }
-    if step == .queue, let request = LockRequest(decoding: bytes, at: offset) {
-      return queue.perform(request).encode(to: &reply)
-    }
-    if mayWrite { queue.invalidate() }
+    store.shard.clusterVersion = max(store.shard.clusterVersion, VersionGate.transactions.version)
+    queue.invalidate()
     dropOutdatedTrials()
-    store.shard.observers.keyspaceStats.isCounting = !mayWrite || store.shard.outbox != nil
-    defer {
-      store.shard.resetScope()
-      store.slowLog?.endStep()
-    }
-    if step == .upload, let upload = Upload(decoding: bytes, at: offset) {
-      return stager.apply(upload, context, &reply)
-    }
-    var result: StepResult? =
-      switch step {
-      case .prepare: Prepare(decoding: bytes, at: offset).map { prepare($0, context) }
-      case .decide: Decide(decoding: bytes, at: offset).map { decide($0, context) }
-      case .commit: Commit(decoding: bytes, at: offset).map { commit($0, context) }
-      case .release: Release(decoding: bytes, at: offset).map { release($0, context) }
-      case .resolve: TransactionID(decoding: bytes, at: offset).map(resolve)
-      case .forget: Forget(decoding: bytes, at: offset).map { forget($0, context) }
-      case .measure:
-        StepResult(
-          status: store.shard.observers.meter?.isCold == true ? .ok : .conflict,
-          number: UInt64(store.usedBytes))
-      case .retry: Retry(decoding: bytes, at: offset).map { retry($0, context, mayWrite: mayWrite) }
-      case .read: ShareRead(decoding: bytes, at: offset).map { shares.read($0, context) }
-      case .lend: LoanRead(decoding: bytes, at: offset).map { shares.lend($0, context) }
-      case .combine: LoanRead(decoding: bytes, at: offset).map { shares.combine($0, context) }
-      case .trial: Trial(decoding: bytes, at: offset).map { trial($0, context) }
-      case .fetch: Fetch(decoding: bytes, at: offset).map { fetch($0, context) }
-      case .stage:
-        Stage(decoding: bytes, at: offset).map {
-          stager.stage($0, isBounded: state.prepared[$0.id] != nil, context)
-        }
-      case .conclude: Conclude(decoding: bytes, at: offset).map { conclude($0, context) }
-      case .upload, .queue: nil
-      }
-    result?.slot = context.slot
-    (result ?? .malformed).encode(to: &reply)
   }
 
   /// A commit follows the rules of its own cluster version.
@@ -182,107 +137,124 @@ final class TransactionParticipant {
     (trialVersion, writeSets, triedWrites) = (store.clusterVersion, [:], [:])
   }
 
-  private func retry(_ retry: Retry, _ context: ApplyContext, mayWrite: Bool) -> StepResult {
-    guard store.clusterVersion.has(.transactions) else { return shares.moved }
+  func retry(_ retry: Retry, _ context: ApplyContext, mayWrite: Bool) throws(StepError) -> [UInt8] {
+    guard store.clusterVersion.has(.transactions) else { throw shares.moved }
     var reply = Reply()
     (store.shard.scope.footprint, store.shard.scope.horizon) = (Footprint(), retry.horizon)
     let command = retry.command
     store.slowLog?.beginStep(of: retry.ticket.id, in: context.group)
     store.performUnwrapping(command.rawSpan, context, mayWrite: mayWrite, &reply)
     if store.shard.deferral == .conflict, let footprint = store.shard.scope.footprint {
-      let status =
-        mayWrite ? state.claim(footprint, retry.ticket, at: context.time) : .conflict
-      return StepResult(status: status)
+      throw mayWrite
+        ? state.claim(footprint, retry.ticket, at: context.time)
+        : .pendingWrites(horizon: context.slot)
     }
     if mayWrite { state.dropClaim(retry.ticket) }
-    return store.shard.deferral == nil ? StepResult(replies: reply.bytes) : shares.moved
+    guard store.shard.deferral == nil else { throw shares.moved }
+    return reply.bytes
   }
 
   // MARK: - The steps of every participant
 
-  private func prepare(_ prepare: Prepare, _ context: ApplyContext) -> StepResult {
-    var attempt = prepare.attempt
-    let share = prepare.share
-    guard state.prepared[attempt.id] == nil else { return .malformed }
-    guard let location = shares.survey(share, mayWrite: true), let footprint = location.footprint
-    else {
-      return shares.moved
+  func prepare(_ step: Prepare, _ context: ApplyContext) throws(StepError) -> Vote {
+    var prepared = PreparedTransaction(
+      attempt: step.attempt, home: step.home, timeout: step.timeout, slot: context.slot,
+      preparedAt: context.time, reassignment: step.share.reassignment,
+      isInteractive: step.trial != nil)
+    prepared.attempt.time = shares.time(of: step.attempt, agreed: step.trial?.agreedTime)
+    store.slowLog?.beginStep(of: step.attempt.ticket.id, in: context.group)
+    guard let trial = step.trial else { return try prepareShare(step, &prepared, context) }
+    return try prepareCalls(trial, in: step.share.slots, &prepared, context)
+  }
+
+  /// Checks that a transaction may lock some keys now. Otherwise it claims them.
+  private func admit(
+    _ keys: Footprint, isLocked: Bool, for prepared: PreparedTransaction, at time: UInt64
+  ) throws(StepError) {
+    let ticket = prepared.attempt.ticket
+    // Locks on patterns are in no footprint.
+    let knowsHolders = store.shard.locks.patterns.isEmpty
+    let isFree =
+      !isLocked || keys.orderedBy != nil && knowsHolders && state.holders(of: keys).isEmpty
+    if isFree, !state.isClaimed(keys, before: ticket) { return state.dropClaim(ticket) }
+    let mayWait = prepared.isInteractive && knowsHolders && state.mayWait(for: keys, ticket)
+    let error = state.claim(keys, ticket, at: time)
+    throw error == .conflict && mayWait ? .waiting : error
+  }
+
+  private func prepareShare(
+    _ step: Prepare, _ prepared: inout PreparedTransaction, _ context: ApplyContext
+  ) throws(StepError) -> Vote {
+    let share = step.share
+    let id = step.attempt.id
+    guard state.prepared[id] == nil else { throw .malformed }
+    guard let location = shares.survey(share, mayWrite: true), var footprint = location.footprint
+    else { throw shares.moved }
+    let blindRun = shares.blindRun(share)
+    if step.isOrdered, blindRun != nil {
+      footprint.orderedBy = store.plantedBug == .sharesAcrossHomes ? 0 : step.home
     }
-    if location.isLocked || state.isClaimed(footprint, before: attempt.ticket) {
-      return StepResult(
-        status: state.claim(footprint, attempt.ticket, at: context.time))
+    try admit(footprint, isLocked: location.isLocked, for: prepared, at: context.time)
+    if share.form == .pipeline { queue.remove(step.attempt.ticket) }
+    if let failure = shares.watchFailure(of: share, at: context.time) {
+      throw .failed(reply: failure)
     }
-    state.dropClaim(attempt.ticket)
-    if let failure = shares.watchFailure(of: share, at: context.time) { return .failed(failure) }
     if share.loans.contains(where: { store.shard.needsStaging($0) }) {
-      return StepResult(
-        status: .needsCalls, number: store.shard.lend(share.loans, bytesMax: 0).number)
+      throw .needsCalls(loanBytes: store.shard.byteCount(of: share.loans))
     }
-    let limit = Int(prepare.loanBytesMax)
-    var vote =
-      share.reassignment.map { reassigner.offer($0, bytesMax: limit) }
-      ?? store.shard.lend(share.loans, bytesMax: limit)
-    guard vote.status == .ok else { return vote }
-    if !share.loans.isEmpty { vote.clock = store.shard.clockToFollow }
-    attempt.time = shares.time(of: attempt)
-    store.slowLog?.beginStep(of: attempt.ticket.id, in: context.group)
-    let trial =
-      shares.blindRun(share)
-      ?? shares.at(attempt.time, context) { context in
+    let values =
+      if let reassignment = share.reassignment {
+        try reassigner.offer(reassignment, bytesMax: Int(step.loanBytesMax))
+      } else {
+        try store.shard.lend(share.loans, bytesMax: Int(step.loanBytesMax))
+      }
+    let run =
+      blindRun
+      ?? shares.at(prepared.attempt.time, context) { context in
         store.shard.beginTrial()
         // The home counts and lists the lent keys.
         for key in share.loans.map(\.key) where footprint.whole != .unused {
           _ = store.shard.table.remove(key.rawSpan)
         }
-        let run = shares.run(share, context, mayWrite: true, seed: attempt.id.digest)
-        writeSets[attempt.id] = store.shard.endTrial(
+        let run = shares.run(share, context, mayWrite: true, seed: id.digest)
+        writeSets[id] = store.shard.endTrial(
           keepsWrites: run.isLikeRedo && footprint.whole == .unused)
         return run
       }
-    if let failure = trial.failure { return .failed(failure) }
-    (vote.replies, vote.number, vote.validUntil) = (
-      trial.replies.bytes, store.logTime, location.validUntil ?? .max
-    )
-    lock(
-      PreparedTransaction(
-        attempt: attempt, home: prepare.home, timeout: prepare.timeout, slot: context.slot,
-        preparedAt: context.time, validUntil: vote.validUntil, footprint: footprint,
-        redo: trial.redo.commands.bytes, reassignment: share.reassignment))
-    return vote
+    if let failure = run.failure { throw .failed(reply: failure) }
+    prepared.validUntil = location.validUntil ?? .max
+    prepared.footprint = footprint
+    prepared.redo = run.redo.commands.bytes
+    lock(prepared)
+    return Vote(
+      slot: context.slot, logTime: store.logTime, validUntil: prepared.validUntil,
+      clock: share.loans.isEmpty ? 0 : store.shard.clockToFollow, replies: run.replies.bytes,
+      values: values)
   }
 
-  private func trial(_ trial: Trial, _ context: ApplyContext) -> StepResult {
-    guard store.clusterVersion.has(.interactiveTransactions) else { return shares.moved }
-    let (id, ticket) = (trial.attempt.id, trial.attempt.ticket)
-    guard trial.isOpen == (state.prepared[id] != nil) else { return StepResult(status: .aborted) }
+  private func prepareCalls(
+    _ trial: Trial, in slots: Range<Int>, _ prepared: inout PreparedTransaction,
+    _ context: ApplyContext
+  ) throws(StepError) -> Vote {
+    guard store.clusterVersion.has(.interactiveTransactions) else { throw shares.moved }
+    let id = prepared.attempt.id
+    guard trial.isOpen == (state.prepared[id] != nil) else { throw .aborted }
     if trial.isOpen, trial.calls.isEmpty {
       workspaces.update(id)
-      return StepResult()
+      return Vote(slot: context.slot)
     }
     // Its own locks must not be in its way.
     var held = unlock(id)
     defer { if let held { lock(held) } }
-    var prepared =
-      held
-      ?? PreparedTransaction(
-        attempt: trial.attempt, home: trial.home, timeout: trial.timeout, slot: context.slot,
-        preparedAt: context.time, isInteractive: true)
-    if held == nil {
-      prepared.attempt.time = shares.time(of: trial.attempt, agreed: trial.agreedTime)
-    }
+    if let held { prepared = held }
     if store.plantedBug == .trialDropsLocks { prepared.footprint = Footprint() }
     let calls = workspaces.expand(trial.calls, of: id)
-    let runner = CallRunner(store: store, id: id, slots: trial.slots)
+    let runner = CallRunner(store: store, id: id, slots: slots)
     guard
       let location = shares.at(prepared.attempt.time, context, { _ in runner.survey(calls) }),
       var added = location.footprint?.subtracting(prepared.footprint)
-    else { return shares.moved }
-    if location.isLocked || state.isClaimed(added, before: ticket) {
-      let mayWait = store.shard.locks.patterns.isEmpty && state.mayWait(for: added, ticket)
-      let status = state.claim(added, ticket, at: context.time)
-      return StepResult(status: status == .conflict && mayWait ? .waiting : status)
-    }
-    state.dropClaim(ticket)
+    else { throw shares.moved }
+    try admit(added, isLocked: location.isLocked, for: prepared, at: context.time)
     let validUntil = location.validUntil ?? .max
     let isWhole = added.whole != .unused
     let clock = isWhole || added.isWrite || !added.reads.isEmpty ? store.shard.clockToFollow : 0
@@ -293,30 +265,30 @@ final class TransactionParticipant {
     if !patterns.isEmpty { added = Footprint(writes: [id.digest]) }
     prepared.footprint.formUnion(added)
     held = prepared
-    workspaces.update(id) { ($0.slots, $0.patterns) = (trial.slots, patterns) }
+    workspaces.update(id) { ($0.slots, $0.patterns) = (slots, patterns) }
 
-    if let error = store.enterContext(packed: trial.context) { return .failed(error) }
+    if let error = store.enterContext(packed: trial.context) { throw .failed(reply: error) }
     defer { store.leaveContext() }
     let tried = triedWrites[id] ?? TriedWrites()
     triedWrites[id] = tried
-    store.slowLog?.beginStep(of: ticket.id, in: context.group)
     let results = shares.at(prepared.attempt.time, context) { runner.trial(calls, tried, $0) }
     if store.plantedBug != .dropsRetainedCalls { workspaces.retain(trial.calls, of: id) }
-    return StepResult(
-      replies: TrialResults(results: results, room: UInt64(clamping: store.room(context))).encoded,
-      number: store.logTime, validUntil: validUntil, clock: clock)
-  }
-
-  private func fetch(_ fetch: Fetch, _ context: ApplyContext) -> StepResult {
-    guard let time = state.prepared[fetch.id]?.attempt.time else {
-      return StepResult(status: .aborted)
-    }
-    return shares.at(time, context) { _ in stager.fetch(fetch) }
+    return Vote(
+      slot: context.slot, logTime: store.logTime, validUntil: validUntil, clock: clock,
+      trial: TrialResults(results: results, room: UInt64(clamping: store.room(context))))
   }
 
   /// Idempotent, and cannot fail: memory limits were checked at prepare.
-  private func commit(_ commit: Commit, _ context: ApplyContext) -> StepResult {
-    guard let prepared = unlock(commit.id) else { return StepResult() }
+  func commit(_ commit: Commit, _ context: ApplyContext) throws(StepError) -> LogSlot {
+    guard let prepared = unlock(commit.id) else { return context.slot }
+    // A predecessor that has yet to write one of its keys still locks it.
+    if !commit.predecessors.isEmpty, store.shard.locks.blocks(prepared.footprint),
+      store.plantedBug != .ignoresPredecessors
+    {
+      for id in commit.predecessors {
+        _ = try self.commit(Commit(id: id, decidedAt: commit.decidedAt), context)
+      }
+    }
     let workspace = prepared.isInteractive ? workspaces.all[commit.id] : nil
     if let workspace, !workspace.patterns.isEmpty {
       store.replay?.floor = context.slot
@@ -325,7 +297,7 @@ final class TransactionParticipant {
           prepared.attempt.time, context, { _ in stager.advanceHandover(commit.id, workspace) })
       else {
         lock(prepared)
-        return StepResult(status: .unfinished)
+        throw .unfinished
       }
     }
     defer { workspaces.remove(commit.id) }
@@ -333,7 +305,7 @@ final class TransactionParticipant {
     var tried = workspace == nil ? nil : triedWrites.removeValue(forKey: commit.id)
     // A trial does not record the events of missing and new keys.
     if store.shard.needsLookups { (writes, tried) = (nil, nil) }
-    if store.plantedBug == .fallibleCommit, context.slot % 64 == 0 { return StepResult() }
+    if store.plantedBug == .fallibleCommit, context.slot % 64 == 0 { return context.slot }
     store.replay?.note(
       context.slot, follows: LogEntryID(shard: prepared.home, slot: commit.decidedAt))
     let author = prepared.attempt.author
@@ -364,10 +336,10 @@ final class TransactionParticipant {
       store.shard.observers.isAnnouncing = wasAnnouncing
     }
     if let reassignment = prepared.reassignment { reassigner.surrender(reassignment) }
-    return StepResult()
+    return context.slot
   }
 
-  private func release(_ release: Release, _ context: ApplyContext) -> StepResult {
+  func release(_ release: Release, _ context: ApplyContext) -> LogSlot {
     let prepared = unlock(release.id)
     workspaces.remove(release.id)
     (writeSets[release.id], triedWrites[release.id]) = (nil, nil)
@@ -376,7 +348,7 @@ final class TransactionParticipant {
     } else if let prepared {
       state.claim(prepared.footprint, release.ticket, at: context.time)
     }
-    return StepResult()
+    return context.slot
   }
 
   private func lock(_ prepared: PreparedTransaction) {
@@ -402,132 +374,135 @@ final class TransactionParticipant {
 
   // MARK: - The steps of the home
 
-  private func decide(_ decide: Decide, _ context: ApplyContext) -> StepResult {
-    if !decide.participants.isEmpty, state.isAborted(decide.attempt.id) {
-      return StepResult(status: .aborted)
+  func decide(_ step: Decide, _ context: ApplyContext) throws(StepError) -> Verdict {
+    let id = step.attempt.id
+    let isAborted =
+      step.conclusion == nil
+      ? !step.participants.isEmpty && state.isAborted(id)
+      : (state.prepared[id] == nil || state.isAborted(id)) && store.plantedBug != .concludesAborted
+    if isAborted { throw .aborted }
+    guard let call = step.session else { return try record(step, context) }
+    guard call.layout.isValid(shareCount: step.participants.count + 1) else { throw .malformed }
+    let number = try admit(call, context)
+    func cache(_ replies: [UInt8]) {
+      if store.plantedBug == .unrecordedSession { return }
+      let parts = [replies] + step.participants.map(\.replies)
+      store.sessions.record(
+        number,
+        reply: step.conclusion?.reply ?? call.layout.reply(step.share.form, parts, seed: id.digest))
     }
-    guard let call = decide.session else { return runHome(decide, context) }
-    guard call.layout.isValid(shareCount: decide.participants.count + 1) else { return .malformed }
-    return once(call, context) {
-      runHome(decide, context)
-    } reply: {
-      call.layout.reply(
-        decide.share.form, [$0.replies] + decide.participants.map(\.replies),
-        seed: decide.attempt.id.digest)
+    do throws(StepError) {
+      if let failure = call.failure { throw .failed(reply: failure) }
+      let verdict = try record(step, context)
+      cache(verdict.replies)
+      return verdict
+    } catch {
+      if case .failed(let reply) = error { store.sessions.record(number, reply: reply) }
+      if case .undone(let replies) = error { cache(replies) }
+      throw error
     }
   }
 
-  /// `number` is 1 if the home's own commit is unfinished.
-  private func conclude(_ conclude: Conclude, _ context: ApplyContext) -> StepResult {
-    let id = conclude.id
-    guard state.prepared[id] != nil && !state.isAborted(id) || store.plantedBug == .concludesAborted
-    else {
-      return StepResult(status: .aborted)
-    }
-    func decide() -> StepResult {
-      guard store.logTime < conclude.validUntil else { return StepResult(status: .conflict) }
-      decisionCount += 1
-      for entry in conclude.follows { store.replay?.note(context.slot, follows: entry) }
-      let own = conclude.writes.first { $0.shard == context.group } ?? WriteBack()
-      let isDone = commit(Commit(id: id, writeBack: own), context).status == .ok
-      let open = conclude.writes.filter { $0.shard != context.group || !isDone }
-      if !open.isEmpty { state.record(Decision(id: id, slot: context.slot, writeBacks: open)) }
-      return StepResult(number: isDone ? 0 : 1)
-    }
-    return conclude.session.map { once($0, context, decide) { _ in conclude.reply } } ?? decide()
-  }
-
-  /// Decides a numbered transaction unless it is a duplicate, and caches its reply.
-  private func once(
-    _ call: SessionCall, _ context: ApplyContext, _ decide: () -> StepResult,
-    reply: (StepResult) -> [UInt8]
-  ) -> StepResult {
+  /// Checks that a numbered transaction is no duplicate.
+  private func admit(_ call: SessionCall, _ context: ApplyContext) throws(StepError)
+    -> CommandNumber
+  {
     guard call.numbers.count == 3, call.numbers[2] > 0, call.numbers[1] >= call.numbers[2] else {
-      return .malformed
+      throw .malformed
     }
     guard store.shard.ownership.serves(KeySlot(clamping: Int(call.slot))) else {
-      return shares.moved
+      throw shares.moved
     }
     // A merge has copied the sessions, and its lock does not stop a share without keys.
-    if isReassigning {
-      return StepResult(status: .stalled)
-    }
+    if isReassigning { throw .stalled }
     let number = CommandNumber(
       session: call.numbers[0], sequence: call.numbers[1], floor: call.numbers[2])
     switch store.sessions.admit(number, slot: context.slot) {
-    case .replay(let earlier): return .failed(earlier)
+    case .perform: return number
+    case .replay(let earlier): throw .failed(reply: earlier)
     case .refuse(let error):
       var reply = Reply()
       reply.append(error, store.clusterVersion)
-      return .failed(reply.bytes)
-    case .perform:
-      let result = call.failure.map(StepResult.failed) ?? decide()
-      if result.status == .failed {
-        store.sessions.record(number, reply: result.replies)
-      } else if result.status == .ok || result.status == .undone,
-        store.plantedBug != .unrecordedSession
-      {
-        store.sessions.record(number, reply: reply(result))
-      }
-      return result
+      throw .failed(reply: reply.bytes)
     }
   }
 
-  private func runHome(_ decide: Decide, _ context: ApplyContext) -> StepResult {
+  /// Applies the home's part, and records the decision.
+  private func record(_ step: Decide, _ context: ApplyContext) throws(StepError) -> Verdict {
+    let id = step.attempt.id
+    var verdict = Verdict()
+    if let conclusion = step.conclusion {
+      guard store.logTime < step.validUntil else { throw .conflict }
+      for entry in conclusion.follows { store.replay?.note(context.slot, follows: entry) }
+      let own = conclusion.writes.first { $0.shard == context.group } ?? WriteBack()
+      verdict.isUnfinished = (try? commit(Commit(id: id, writeBack: own), context)) == nil
+    } else {
+      verdict = try runHome(step, context)
+    }
+    decisionCount += 1
+    verdict.slot = context.slot
+    // For a participant without writes, commit and abort are the same.
+    let open = verdict.openWrites(after: step.conclusion, home: context.group)
+    if !open.isEmpty, store.plantedBug != .forgetsEarly {
+      state.record(
+        Decision(id: id, slot: context.slot, writeBacks: open), isOrdered: step.isOrdered)
+      if step.isOrdered { verdict.predecessors = state.verdict(on: id)!.predecessors }
+    }
+    return verdict
+  }
+
+  private func runHome(_ decide: Decide, _ context: ApplyContext) throws(StepError) -> Verdict {
     let (attempt, share) = (decide.attempt, decide.share)
     store.shard.scope.slots = share.slots
     store.shard.scope.borrowed = Set(decide.participants.lazy.flatMap(\.loans).map(\.key))
     guard let location = shares.survey(share, mayWrite: true), let footprint = location.footprint
-    else {
-      return shares.moved
-    }
+    else { throw shares.moved }
     // One of the transaction's keys may have expired here, and another not where it was read.
     if location.isLocked || decide.validUntil <= store.logTime {
-      return StepResult(
-        status: state.claim(footprint, attempt.ticket, at: context.time))
+      throw state.claim(footprint, attempt.ticket, at: context.time)
     }
     state.dropClaim(attempt.ticket)
-    if let failure = shares.watchFailure(of: share, at: context.time) { return .failed(failure) }
+    if share.form == .pipeline { queue.remove(attempt.ticket) }
+    if let failure = shares.watchFailure(of: share, at: context.time) {
+      throw .failed(reply: failure)
+    }
     store.shard.scope.footprint = footprint
     store.slowLog?.beginStep(of: attempt.ticket.id, in: context.group)
-    var result: StepResult
-    if let reassignment = share.reassignment {
-      result = reassigner.adopt(reassignment, from: decide.participants, own: share.slots)
-    } else {
-      result = shares.at(shares.time(of: attempt), context) { shares.runWithLoans(decide, $0) }
+    let verdict: Verdict
+    do throws(StepError) {
+      if let reassignment = share.reassignment {
+        verdict = try reassigner.adopt(reassignment, from: decide.participants, own: share.slots)
+        store.replay?.floor = context.slot
+      } else {
+        verdict = try shares.at(shares.time(of: attempt), context) { (context) throws(StepError) in
+          try shares.runWithLoans(decide, context)
+        }
+      }
+    } catch {
+      guard error == .conflict else { throw error }
+      throw state.claim(store.shard.scope.footprint ?? footprint, attempt.ticket, at: context.time)
     }
-    if result.status == .conflict, let footprint = store.shard.scope.footprint {
-      result.status = state.claim(footprint, attempt.ticket, at: context.time)
-    }
-    guard result.status == .ok else { return result }
-    decisionCount += 1
     if footprint.whole == .write { store.shard.restartMigration() }
     for one in decide.participants
-    where store.replay != nil && result.writeBacks.contains(where: { $0.shard == one.shard }) {
+    where store.replay != nil && verdict.writeBacks.contains(where: { $0.shard == one.shard }) {
       store.replay?.note(context.slot, follows: LogEntryID(shard: one.shard, slot: one.slot))
     }
-    if share.reassignment != nil { store.replay?.floor = context.slot }
-    // For a participant without writes, commit and abort are the same.
-    if !result.writeBacks.isEmpty, store.plantedBug != .forgetsEarly {
-      state.record(
-        Decision(id: attempt.id, slot: context.slot, writeBacks: result.writeBacks))
-    }
-    return result
+    return verdict
   }
 
-  func resolve(_ id: TransactionID) -> StepResult {
-    if let decision = state.decisions[id] {
-      Coverage.mark(.commitLearnedFromCoordinatorShard)
-      return StepResult(writeBacks: decision.writeBacks)
+  func resolve(_ step: Resolve, _ context: ApplyContext) throws(StepError) -> Verdict {
+    guard let verdict = state.verdict(on: step.id) else {
+      Coverage.mark(.abortedByParticipant)
+      state.abort(step.id)
+      throw .aborted
     }
-    Coverage.mark(.abortedByParticipant)
-    state.abort(id)
-    return StepResult(status: .aborted)
+    Coverage.mark(.commitLearnedFromCoordinatorShard)
+    return verdict
   }
 
-  private func forget(_ forget: Forget, _ context: ApplyContext) -> StepResult {
+  func forget(_ forget: Forget, _ context: ApplyContext) -> LogSlot {
     for commit in forget.commits { store.replay?.note(context.slot, follows: commit) }
     for id in forget.ids { state.forget(id) }
-    return StepResult()
+    return context.slot
   }
 }

@@ -7,8 +7,13 @@ struct ValueStager {
   private var workspaces: Workspaces { store.participant.workspaces }
 
   /// The keys are locked, so any replica can continue where another has stopped.
-  func fetch(_ fetch: Fetch) -> StepResult {
-    guard let workspace = workspaces.all[fetch.id] else { return StepResult(status: .aborted) }
+  func fetch(_ fetch: Fetch, _ context: ApplyContext) throws(StepError) -> Fetch.Answer {
+    guard let time = store.participant.time(of: fetch.id), let workspace = workspaces.all[fetch.id]
+    else { throw .aborted }
+    return ShareRunner(store: store).at(time, context) { _ in pieces(fetch, workspace) }
+  }
+
+  private func pieces(_ fetch: Fetch, _ workspace: Workspace) -> Fetch.Answer {
     let source = workspace.staged[fetch.number] ?? store
     // Each piece is a log entry that other commands wait for.
     let target = max(1, Knobs.current.transferPieceBytes / 4)
@@ -30,29 +35,27 @@ struct ValueStager {
     case .offset(let offset): (next.offset, next.field) = (UInt64(offset), nil)
     case .field(let field): next.field = field
     }
-    return StepResult(
-      replies: keys.isEmpty && next.cursor == nil ? [] : next.encoded, values: records.bytes)
+    return Fetch.Answer(
+      records: records.bytes, next: keys.isEmpty && next.cursor == nil ? nil : next)
   }
 
-  /// - Parameter isBounded: whether the memory limit applies. An upload may be a commit.
-  func stage(_ stage: Stage, isBounded: Bool, _ context: ApplyContext) -> StepResult {
-    guard stage.beginsUpload || workspaces.all[stage.id] != nil else {
-      return StepResult(status: .aborted)
-    }
+  func stage(_ stage: Stage, _ context: ApplyContext) throws(StepError) -> LogSlot {
+    guard stage.beginsUpload || workspaces.all[stage.id] != nil else { throw .aborted }
+    // The memory limit spares an upload, which may be a commit.
+    let isBounded = store.participant.time(of: stage.id) != nil
     // A cache is always at its limit, and must still rename keys.
     guard
       !isBounded || workspaces.usedBytes <= Loan.bytesMax
         || stage.records.count <= store.room(context)
     else {
-      var reply = Reply()
-      reply.appendOutOfMemory()
-      return .failed(reply.bytes)
+      throw .outOfMemory
     }
     workspaces.update(stage.id)
     // A piece does not fit if the one before it was lost.
-    return StepResult(
-      status: workspaces.values(stage.number, of: stage.id).shard.install(stage.records)
-        ? .ok : .aborted)
+    guard workspaces.values(stage.number, of: stage.id).shard.install(stage.records) else {
+      throw .aborted
+    }
+    return context.slot
   }
 
   func apply(_ upload: Upload, _ context: ApplyContext, _ reply: inout Reply) {
@@ -94,6 +97,14 @@ struct ValueStager {
     store.shard.ownership.assignment.slots = workspace.slots
     store.shard.ownership.assignment.add(workspace.patterns)
     return true
+  }
+}
+
+extension StepError {
+  static var outOfMemory: Self {
+    var reply = Reply()
+    reply.appendOutOfMemory()
+    return .failed(reply: reply.bytes)
   }
 }
 

@@ -1,7 +1,7 @@
 internal import CycladesStateMachine
 
 /// What a shard keeps for an interactive transaction besides its locks, or for an upload.
-struct Workspace {
+struct Workspace: FieldRecord {
   /// The shard's slots by the word of the coordinator.
   var slots = 0..<0
   /// Counts its steps, so that ``TransactionRecovery`` can tell that the coordinator is alive.
@@ -11,22 +11,9 @@ struct Workspace {
   var cursor: UInt64 = 0
   /// Large values, by number. Each is a shard of its own, for its table and its snapshots.
   fileprivate(set) var staged: [UInt32: StoreShard] = [:]
-}
 
-extension Workspace: BinaryRecord {
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &slots)
-    try reader.decode(into: &stepCount)
-    try reader.decode(into: &patterns)
-    try reader.decode(into: &cursor)
-  }
-
-  func encode(to bytes: inout Reply) {
-    slots.encode(to: &bytes)
-    stepCount.encode(to: &bytes)
-    patterns.encode(to: &bytes)
-    cursor.encode(to: &bytes)
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&slots, &stepCount, &patterns, &cursor)
   }
 }
 
@@ -105,11 +92,15 @@ final class Workspaces {
   // MARK: - Snapshots
 
   /// A workspace, or a part of the snapshot of some of its staged values.
-  fileprivate struct Record {
+  fileprivate struct Record: FieldRecord {
     var id = TransactionID()
     var workspace: Workspace?
     var number: UInt32 = 0
     var part: [UInt8] = []
+
+    mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+      try coder.code(&id, &workspace, &number, &part)
+    }
   }
 
   /// A point-in-time copy.
@@ -154,22 +145,5 @@ final class Workspaces {
     let part = record.part
     return all[record.id] != nil
       && (try? values(record.number, of: record.id).restore(part.rawSpan)) != nil
-  }
-}
-
-extension Workspaces.Record: BinaryRecord {
-  init(from reader: inout ByteReader) throws(RecordError) {
-    self.init()
-    try reader.decode(into: &id)
-    try reader.decode(into: &workspace)
-    try reader.decode(into: &number)
-    try reader.decode(into: &part)
-  }
-
-  func encode(to bytes: inout Reply) {
-    id.encode(to: &bytes)
-    workspace.encode(to: &bytes)
-    number.encode(to: &bytes)
-    part.encode(to: &bytes)
   }
 }

@@ -45,8 +45,22 @@ final class ContentionTests {
       for worker in workers { worker.write([Self.takeJob]) }
       for worker in workers { #expect(worker.awaitReplies() == ":1") }
     }
-    // Each node learns by a failed attempt that the keys are hot, which costs about as much as a job.
-    #expect(together <= alone + 3 * alone / UInt64(workers.count))
+    #expect(together <= alone / 2)
+  }
+
+  @Test("a waiting script that fails or runs long affects no other")
+  func mixedGroup() {
+    let clients = (0..<8).map { _ in cluster.client(of: 0) }
+    let count = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2]) > 0"
+    for odd in ["error('no')", "for i = 1, 3e7 do end return 7"] {
+      for (index, client) in clients.enumerated() {
+        client.write([#"EVAL "\#(index == 4 ? odd : count)" 2 a b"#])
+      }
+      var replies = clients.map { $0.awaitReplies() }
+      #expect(replies.remove(at: 4).hasPrefix(odd.hasSuffix("7") ? ":7" : "-ERR"))
+      #expect(replies.allSatisfy { $0 == ":1" })
+    }
+    #expect(clients[0].call("MGET a b") == "14 14")
   }
 
   @Test("the waiters of a dead node hold up no others")
@@ -72,6 +86,52 @@ final class ContentionTests {
       "while true do local job = \(next) if not job then return redis.call('LLEN', 'b') end redis.call('SREM', 'a', job) redis.call('LPUSH', 'b', job) end"
     let count = entries { #expect(client.call(#"EVAL "\#(script)" 1 a"#) == ":150") }
     #expect(count < 40)
+  }
+
+  @Test("a script that finds each key in the last reply takes few trials")
+  func chain() {
+    let client = cluster.client(of: 0)
+    client.call(
+      "MSET " + (1...300).map { "k\($0 * $0) k\(($0 + 1) * ($0 + 1))" }.joined(separator: " "))
+    let script =
+      "local at, n = 'k1', -1 while at do at = redis.pcall('GETDEL', at) n = n + 1 end return n"
+    let count = entries { #expect(client.call(#"EVAL "\#(script)" 0"#) == ":300") }
+    #expect(count < 75)
+    #expect(client.call("DBSIZE") == ":0")
+  }
+
+  @Test(
+    "MSETs of the same keys through all nodes take no more entries than those of different keys")
+  func blindWrites() {
+    let clients = (0..<3).map(cluster.client)
+    func overwrite(_ suffix: (Int) -> String) {
+      for round in 0..<20 {
+        for (index, client) in clients.enumerated() {
+          client.write([
+            "MSET "
+              + "abcd".map { "{\($0)}\(suffix(index)) \(round).\(index)" }.joined(separator: " ")
+          ])
+        }
+        for client in clients { #expect(client.awaitReplies() == "+OK") }
+      }
+    }
+    let apart = entries { overwrite { "\($0)" } }
+    let together = entries { overwrite { _ in "" } }
+    // How many steps share an entry varies by chance.
+    #expect(together <= apart + apart / 8)
+    let values = clients[0].call("MGET {a} {b} {c} {d}").split(separator: " ")
+    #expect(values.count == 4 && Set(values).count == 1 && values[0].hasPrefix("19."))
+  }
+
+  @Test("scripts that lock in opposite order all succeed")
+  func oppositeOrder() {
+    let clients = (0..<12).map { cluster.client(of: $0 % 3) }
+    let script = "return redis.call('INCR', ARGV[1]) > 0 and redis.call('INCR', ARGV[2]) > 0"
+    for (index, client) in clients.enumerated() {
+      client.write([#"EVAL "\#(script)" 0 \#(index % 2 == 0 ? "a c" : "c a")"#])
+    }
+    for client in clients { #expect(client.awaitReplies() == ":1") }
+    #expect(clients[0].call("MGET a c") == "12 12")
   }
 
   @Test("a read that combines large keys logs nothing")

@@ -1,9 +1,9 @@
 internal import CycladesStateMachine
 
-// The records of interactive transactions, from cluster version 6; see `InteractiveTransaction`.
+// The records of interactive transactions, from cluster version 6; see `InteractiveExecution`.
 
 /// One operation of an interactive transaction in one shard.
-struct Call: Hashable {
+struct Call: Hashable, FieldRecord {
   enum Kind: UInt8, BinaryRecord {
     /// Runs `bytes`, a packed command whose keys are all in this shard.
     case command
@@ -38,19 +38,28 @@ struct Call: Hashable {
   var count: UInt32 = 0
   var loans: [Loan] = []
   var values: [TransferredValue] = []
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&kind, &number, &isReplay, &bytes)
+    try coder.code(&count, &loans, &values)
+  }
 }
 
 /// A key's value on its way to another shard.
-struct TransferredValue: Hashable {
+struct TransferredValue: Hashable, FieldRecord {
   /// The ``KeyTransfer`` records of a small value.
   var records: [UInt8] = []
   /// Of a large value, the number under which a shard has it; otherwise 0.
   var number: UInt32 = 0
   var byteCount: UInt64 = 0
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&records, &number, &byteCount)
+  }
 }
 
 /// What a trial run of a call has found.
-struct CallResult {
+struct CallResult: FieldRecord {
   var reply: [UInt8] = []
   /// The pages of a scan, or the keys of other shards that the patterns of a SORT have named.
   var items: [[UInt8]] = []
@@ -59,77 +68,49 @@ struct CallResult {
   var changes: [Call] = []
 
   var isError: Bool { reply.first == UInt8(ascii: "-") }
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&reply, &items, &value, &changes)
+  }
 }
 
-/// Adds the keys of some calls to an attempt's locks, runs the calls and undoes them. Without calls
-/// it only renews the locks.
-struct Trial {
-  var attempt = Attempt()
-  var home: UInt32 = 0
-  var timeout: UInt32 = 0
+/// The calls of a ``Prepare``. Without any, it only renews the locks.
+struct Trial: FieldRecord {
   /// Whether the attempt has locks in this shard already.
   var isOpen = false
-  var slots = 0..<0
   /// A packed ``ScriptContext`` around no command, or nothing.
   var context: [UInt8] = []
   var calls: [Call] = []
   /// From cluster version 7, the time at which the attempt runs in its home.
   var agreedTime: UInt64?
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&isOpen, &context, &calls, &agreedTime)
+  }
 }
 
-/// The reply to a trial, in the `replies` of its ``StepResult``.
-struct TrialResults {
+/// What the calls of a ``Trial`` have found.
+struct TrialResults: FieldRecord {
   /// Of the calls that are no replays, or of the first ones if they have taken long.
   var results: [CallResult] = []
   /// The bytes by which the shard's data may grow.
   var room: UInt64 = 0
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&results, &room)
+  }
 }
 
-/// Reads the next pieces of large values. The reply has their records in `values`, and in `replies`
-/// the next request, if there is one.
-struct Fetch {
-  var id = TransactionID()
-  /// Names staged values. If there are none, the keys are read from the shard's table.
-  var number: UInt32 = 0
-  var keys: [[UInt8]] = []
-  /// The name that a single key gets.
-  var name: [UInt8]?
-  /// Where the first key continues.
-  var offset: UInt64 = 0
-  var field: [UInt8]?
-  /// Where the scan for more keys of `--keep-together` continues.
-  var cursor: UInt64?
-}
-
-/// Adds ``KeyTransfer`` records to staged values, which no command sees before the commit.
-struct Stage {
-  var id = TransactionID()
-  var number: UInt32 = 0
-  /// Whether it is the first piece of an ``Upload``, which has no locks.
-  var beginsUpload = false
-  var records: [UInt8] = []
-}
-
-/// Applies a log entry that was too large, and has been staged as the string of the empty key.
-/// The reply is that entry's.
-struct Upload {
-  var id = TransactionID()
-  var byteCount: UInt64 = 0
-
-  /// The reply if some of its pieces are missing.
-  static let incomplete: [UInt8] = [0xff]
-}
-
-/// Commits an interactive transaction, in the log of its home.
-struct Conclude {
-  var id = TransactionID()
+/// The outcome of a program that has run at its coordinator.
+struct Conclusion: FieldRecord {
   /// For each shard with writes, those calls as `commands`.
   var writes: [WriteBack] = []
   /// The last step in each of these shards.
   var follows: [LogEntryID] = []
-  /// The time at which the first of its keys expires.
-  var validUntil = UInt64.max
-  var session: SessionCall?
   /// Only for a session.
   var reply: [UInt8] = []
+
+  mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
+    try coder.code(&writes, &follows, &reply)
+  }
 }

@@ -1,0 +1,180 @@
+internal import CycladesStateMachine
+internal import CycladesTransport
+
+/// An attempt at a transaction with large values, or whose scripts find their keys as they run. The
+/// program runs at the coordinator, and its calls go to the shards of their keys.
+///
+/// ```
+///   coordinator    run the program ... again, on the replies ... until all are known            reply
+///   each shard          prepare: lock, run, undo    fetch, stage: large values          commit: write, unlock
+///   home                                                                 decide: record all writes
+/// ```
+///
+/// Locks are taken as calls need them, and kept until the decision (two-phase locking). An attempt
+/// waits only for younger ones; otherwise it gives up its locks and queues with the same age.
+final class InteractiveExecution {
+  private let transaction: Transaction
+  private let attempt: OpenAttempt
+  private let graph: CallGraph
+  private let copies: KeyCopies
+  private let clock = AttemptClock()
+  private let sessionSlot: KeySlot
+  private var transfers: [CommandSplitter.Transfer: CallResult] = [:]
+  /// A transfer may take as long as it makes progress, so it moves this.
+  private var deadline: Instant
+  /// From the home's first vote: the attempt's time, and the memory that is left.
+  private var agreedTime: UInt64?
+  private var room = 0
+
+  private static let renewalInterval = Duration.milliseconds(250)
+
+  private var program: TransactionProgram { transaction.program }
+  private var coordinator: TransactionCoordinator { transaction.coordinator }
+
+  init(_ transaction: Transaction, _ plan: TransactionPlan, _ host: any TransactionHost) {
+    self.transaction = transaction
+    sessionSlot = plan.sessionSlot
+    let home = transaction.program.session == nil ? plan.uses.first?.shard : nil
+    attempt = OpenAttempt(transaction, home: home ?? host.table.shard(of: sessionSlot), host)
+    graph = CallGraph(retainsCalls: host.version.has(.retainedCalls))
+    copies = KeyCopies(attempt)
+    deadline = host.now + transaction.coordinator.timeout / (transaction.group == nil ? 1 : 2)
+    scheduleRenewal()
+  }
+
+  /// Runs the program, and takes the step that it needs next.
+  func advance() {
+    guard coordinator.host != nil else { return }
+    let splitter = CommandSplitter(graph, attempt, finished: transfers)
+    coordinator.counters.programRuns += 1
+    copies.run(until: deadline) { [self] in
+      ProgramRun(graph, splitter, attempt, copies, clock).run(
+        [program] + (transaction.group?.members.map(\.program) ?? []), room: room)
+    } then: { [self] ending in
+      if let transfer = splitter.transfer { return start(transfer) }
+      switch ending {
+      case .executed(let replies) where agreedTime != nil:
+        transaction.group?.replies = Array(replies.dropFirst())
+        clock.advanceIfBehind() ? advance() : decide(replies[0], isRejected: false)
+      case .rejected(let reply) where agreedTime != nil: decide(reply, isRejected: true)
+      case _ where coordinator.host?.now ?? deadline >= deadline:
+        let error =
+          "-TRYAGAIN the calls across shards have taken longer than --request-timeout; not executed\r\n"
+        fail(Array(error.utf8))
+      default:
+        var trials = graph.trials
+        if agreedTime == nil { trials[attempt.home, default: []] += [] }
+        prepare(trials)
+      }
+    }
+  }
+
+  private func step(_ calls: [Call], in shard: Int) -> Prepare {
+    var trial = Trial(isOpen: attempt.lastSlots[shard] != nil, calls: calls, agreedTime: agreedTime)
+    if calls.contains(where: { $0.kind == .builtIn }) { trial.context = contextWithoutSources }
+    if coordinator.plantedBug == .trialOmitsWrites { trial.calls.removeAll(where: \.isReplay) }
+    return attempt.step(Share(slots: attempt.table.slots(of: shard)), trial)
+  }
+
+  /// Shards need only the clock and the subscriber counts.
+  private var contextWithoutSources: [UInt8] {
+    let (packed, list) = (program.context, coordinator.list)
+    guard PackedCommand.decode(packed.rawSpan, into: list) != nil,
+      var context = try? ScriptContext(Arguments(packed.rawSpan, list))
+    else { return [] }
+    (context.sources, context.references, context.digest, context.permissions) = ([], [:], nil, nil)
+    return context.wrap([])
+  }
+
+  private func scheduleRenewal() {
+    coordinator.host?.schedule(after: Self.renewalInterval) { [weak self] in
+      guard let self, !attempt.isEnded else { return }
+      for shard in attempt.lastSlots.keys.sorted() {
+        coordinator.send(step([], in: shard), to: shard)
+      }
+      scheduleRenewal()
+    }
+  }
+
+  private func prepare(_ trials: [Int: [Call]]) {
+    guard let host = coordinator.host else { return }
+    let shards = trials.keys.sorted()
+    guard shards.allSatisfy(host.isReachable) else { return retry(after: .unreachable) }
+    attempt.prepare(shards.map { ($0, step(trials[$0]!, in: $0)) }) { [self] results in
+      var left = trials
+      for case (let shard, .success(let vote)) in zip(shards, results) {
+        graph.record(vote.trial?.results ?? [], of: left.removeValue(forKey: shard)!)
+        clock.follow(vote.clock)
+        guard shard == attempt.home, agreedTime == nil else { continue }
+        agreedTime = attempt.header.plausibleTime(at: vote.logTime)
+        room = Int(clamping: vote.trial?.room ?? 0)
+      }
+      switch StepError.gravest(in: results) {
+      case nil: copies.extend(then: advance)
+      case .waiting: prepareWhenUnlocked(left)
+      case let error?: retry(after: error)
+      }
+    }
+  }
+
+  private func prepareWhenUnlocked(_ trials: [Int: [Call]]) {
+    Coverage.mark(.trialWaited)
+    transaction.retries.schedule(
+      after: .conflict, waitingFor: { trials.mapValues { _ in LockNeed(mode: .extend) } },
+      { [self] in prepare(trials) }, timedOut: { [self] in attempt.abort(.timedOut) })
+  }
+
+  private func start(_ transfer: CommandSplitter.Transfer) {
+    let done = { [self] (result: Result<CallResult, StepError>) in
+      if let error = result.error { return retry(after: error) }
+      transfers[transfer] = try? result.get()
+      if let now = coordinator.host?.now { deadline = now + coordinator.timeout }
+      advance()
+    }
+    switch transfer.work {
+    case .read(let request): OperandRead(request, attempt).start(room: room, done)
+    case .stage(let route):
+      // Calls are numbered from the other end.
+      let number = UInt32.max - UInt32(transfers.count + 1)
+      ValueTransfer(route, number: number, attempt) {
+        done(
+          $0.map { .failure($0) } ?? .success(CallResult(value: TransferredValue(number: number))))
+      }.advance()
+    }
+  }
+
+  private func decide(_ reply: [UInt8], isRejected: Bool) {
+    // A numbered transaction may have been executed before, which only its home knows.
+    if isRejected, program.session == nil { return fail(reply) }
+    let writes = isRejected ? [] : graph.writes(followedBy: clock.commitCalls)
+    let conclusion = Conclusion(
+      writes: writes,
+      follows: writes.map {
+        LogEntryID(shard: $0.shard, slot: attempt.lastSlots[Int($0.shard)] ?? 0)
+      },
+      reply: program.session == nil ? [] : reply)
+    let session = program.session.map {
+      SessionCall(
+        numbers: $0, slot: UInt32(sessionSlot.rawValue), failure: isRejected ? reply : nil)
+    }
+    attempt.decide(
+      Decide(
+        attempt: attempt.header, session: session, validUntil: attempt.validUntil,
+        conclusion: conclusion),
+      reply: { _ in reply }, refused: retry)
+  }
+
+  private func fail(_ reply: [UInt8]) {
+    if transaction.group == nil { return attempt.abort(.rejected(reply)) }
+    attempt.release()
+    transaction.dissolveGroup()
+    transaction.attempt()
+  }
+
+  private func retry(after error: StepError) {
+    guard case .failed(let reply) = error else {
+      return attempt.retry(after: error) { [graph] in graph.lockNeeds }
+    }
+    decide(Share(form: program.form).failure(reply), isRejected: true)
+  }
+}

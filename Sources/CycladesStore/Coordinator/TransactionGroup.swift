@@ -1,0 +1,21 @@
+/// Group commit on a hot key: like transactions that wait at one coordinator run one after the other
+/// within the attempt of the first, so that they share its turn and its log entries.
+final class TransactionGroup {
+  /// The transactions after the first.
+  var members: [Transaction] = []
+  /// Their replies, once the attempt is being decided.
+  var replies: [[UInt8]] = []
+
+  static let countMax = 64
+  /// A group that needs more script steps, or memory for its calls, runs one by one.
+  static let stepsMax: UInt64 = 20_000_000
+  static let callBytesMax = 8 << 20
+  private static let programBytesMax = 64 << 10
+
+  /// False for a program that must commit or fail alone.
+  static func admits(_ program: TransactionProgram) -> Bool {
+    (program.hasScripts || program.form == .multi) && program.watched.isEmpty
+      && program.session == nil
+      && program.author.isEmpty && program.byteCount <= programBytesMax
+  }
+}

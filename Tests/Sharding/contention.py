@@ -1,0 +1,84 @@
+"""Crowds on one key of 16 shards get honest replies, leave no lock, and hold up no other keys."""
+
+import collections
+import re
+import resource
+import signal
+import socket
+import unittest
+from pathlib import Path
+
+from bank import connect
+from harness import wait_for
+from nodes import NodeTest
+
+TAKE = b"EVAL \"local id = redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) return redis.call('INCR', 'job' .. id)\" 2 a b\r\n"
+UNDECLARED = TAKE.replace(b"KEYS", b"ARGV").replace(b'" 2', b'" 0')
+NOT_DONE = {b"-TRYAGAIN", b"-CLUSTERDOWN"}
+
+
+class ContentionTest(NodeTest):
+    def setUp(self):
+        super().setUp()
+        _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        self.cluster = self.nodes(3, "--shards=16")
+        wait_for(lambda: all(node.status()["clusterVersion"] >= 7 for node in self.cluster))
+
+    def crowd(self, count, request):
+        ports = [self.cluster[number % 3].plain for number in range(count)]
+        clients = [self.enterContext(socket.create_connection(("127.0.0.1", port), 60)) for port in ports]
+        for client in clients:
+            client.sendall(request)
+        return clients
+
+    def settle(self, clients, lost=0):
+        """Compares the data with the replies, and returns the number of calls that were done."""
+        replies = collections.Counter(client.recv(1000).split()[0] for client in clients)
+        self.assertLessEqual(set(replies), {b":1", b"-UNKNOWNOUTCOME", *NOT_DONE})
+        client = connect(self.cluster[0])
+        first, second = client.pipeline().incrby("a", 0).incrby("b", 0).execute()
+        self.assertEqual((second, len(client.keys("job*"))), (first, first))
+        self.assertIn(first - replies[b":1"], range(lost + replies[b"-UNKNOWNOUTCOME"] + 1))
+        # It needs every lock.
+        self.assertTrue(client.flushall())
+        return replies[b":1"]
+
+    def test_workers(self):
+        for request in TAKE, UNDECLARED:
+            self.assertEqual(self.settle(self.crowd(200, request)), 200)
+
+    def test_ten_thousand_waiters(self):
+        other = connect(self.cluster[0])
+        for request in TAKE, UNDECLARED:
+            clients = self.crowd(10_000, request)
+            for number in range(20):
+                self.assertTrue(other.mset({"{a}other": number, "{b}other": number}))
+            self.assertGreater(self.settle(clients), 20)
+            for client in clients:
+                client.close()
+        for node in self.cluster:
+            peak = re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())
+            self.assertLess(int(peak[1]), 400_000)
+
+    def test_dead_node(self):
+        clients = self.crowd(150, TAKE)
+        # It has just had its turn.
+        clients[2].recv(1)
+        self.cluster[2].kill()
+        del clients[2::3]
+        self.assertEqual(self.settle(clients, lost=50), 100)
+
+    def test_no_majority(self):
+        clients = self.crowd(300, TAKE)
+        for node in self.cluster[1:]:
+            node.process.send_signal(signal.SIGSTOP)
+        for client in clients[::3]:
+            client.recv(1, socket.MSG_PEEK)
+        for node in self.cluster[1:]:
+            node.process.send_signal(signal.SIGCONT)
+        self.assertLess(self.settle(clients), 300)
+
+
+if __name__ == "__main__":
+    unittest.main()
