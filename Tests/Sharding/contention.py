@@ -22,7 +22,7 @@ class ContentionTest(NodeTest):
         super().setUp()
         _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-        self.cluster = self.nodes(3, "--shards=16")
+        self.cluster = self.nodes(3, "--shards=16", "--request-timeout=4")
         wait_for(lambda: all(node.status()["clusterVersion"] >= 7 for node in self.cluster))
 
     def crowd(self, count, request):

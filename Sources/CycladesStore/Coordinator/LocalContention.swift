@@ -25,26 +25,24 @@ final class LocalContention {
   /// A transaction that takes longer may be stuck, and holds up no others.
   private static let turnMax = Duration.milliseconds(100)
 
-  private func applies(to plan: TransactionPlan) -> Bool {
-    (1...Self.keysMax).contains(plan.uses.count)
-  }
-
   /// The shard of the plan's key that most other transactions use.
   func busiestShard(of plan: TransactionPlan) -> Int? {
-    guard !queues.isEmpty, plan.parts.count > 1, applies(to: plan) else { return nil }
+    guard !queues.isEmpty, plan.parts.count > 1, plan.uses.count <= Self.keysMax else { return nil }
     let counts = plan.uses.compactMap { use in queues[use.hash].map { ($0.count, use.shard) } }
     return counts.max(by: <)?.1
   }
 
   /// Takes a turn. If that is waiting, `start` is called when it has come.
+  ///
+  /// - Parameter home: the shard whose keys it will not lock.
   func enter(
-    _ plan: TransactionPlan, locksHome: Bool, _ coordinator: TransactionCoordinator,
-    start: @escaping () -> Void
+    _ uses: [(hash: UInt64, shard: Int, isWrite: Bool)], home: Int?,
+    _ coordinator: TransactionCoordinator, start: @escaping () -> Void
   ) -> Turn? {
-    guard plan.parts.count > 1 || locksHome, applies(to: plan) else { return nil }
+    guard (1...Self.keysMax).contains(uses.count) else { return nil }
     let turn = Turn()
-    for (hash, shard, isWrite) in plan.uses {
-      let isAtHome = shard == plan.home && !locksHome
+    for (hash, shard, isWrite) in uses {
+      let isAtHome = shard == home
       for earlier in (queues[hash] ?? []).reversed() where earlier.turn !== turn {
         guard isWrite || earlier.isWrite, !isAtHome || !earlier.isAtHome else { continue }
         if earlier.turn.followers.isEmpty, !earlier.turn.isWaiting {

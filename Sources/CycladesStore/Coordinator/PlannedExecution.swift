@@ -119,6 +119,7 @@ final class PlannedExecution {
   }
 
   private func retry(after error: StepError) {
+    if error == .conflict, program.hasScripts, transaction.isInVain { return switchToCalls() }
     attempt.retry(after: error) { [self] in
       transaction.makePlan()?.lockNeeds(coordinator.list) ?? [:]
     }

@@ -46,11 +46,15 @@ final class Transaction {
       hints.contended = shard
       plan = makePlan() ?? plan
     }
-    isInteractive = needsCalls(plan) || isExpectedToNeedCalls(plan)
+    isInteractive = isInteractive || needsCalls(plan) || isExpectedToNeedCalls(plan)
     retries.hotKeyCandidates = plan.hotKeyCandidates
     spansShards = plan.parts.count > 1
     if joinGroup() { return }
-    turn = coordinator.contention.enter(plan, locksHome: isInteractive, coordinator) { [self] in
+    var uses = spansShards || isInteractive ? plan.uses : []
+    // The calls of a script that declares no keys may all use the same.
+    if isInteractive, uses.isEmpty, let signature { uses = [(signature, plan.home, true)] }
+    turn = coordinator.contention.enter(uses, home: isInteractive ? nil : plan.home, coordinator) {
+      [self] in
       if retries.isOverdue { return finish(.timedOut) }
       guard let plan = makePlan() else { return }
       isInteractive = isInteractive || isExpectedToNeedCalls(plan)
@@ -90,7 +94,14 @@ final class Transaction {
   func attemptWithCalls() {
     isInteractive = true
     coordinator.predictions.noteInteractive(program, coordinator.list)
-    attempt()
+    guard turn == nil, !retries.isOverdue else { return attempt() }
+    retries.leaveQueues()
+    start()
+  }
+
+  /// Whether others have found out meanwhile that loans will not serve it.
+  var isInVain: Bool {
+    !isInteractive && turn == nil && makePlan().map(isExpectedToNeedCalls) == true
   }
 
   private var mayUseCalls: Bool {

@@ -54,6 +54,11 @@ struct Footprint: FieldRecord {
     if reads.count + writes.count > other.reads.count + other.writes.count {
       return other.conflicts(with: self)
     }
+    // A table costs more than comparing a few keys.
+    if reads.count + writes.count <= 4, whole == .unused, other.whole == .unused {
+      return writes.contains { other.writes.contains($0) || other.reads.contains($0) }
+        || reads.contains(where: other.writes.contains)
+    }
     var locks = LockTable()
     locks.add(self)
     return locks.blocks(other)
