@@ -5,6 +5,7 @@ import re
 import resource
 import signal
 import socket
+import time
 import unittest
 from pathlib import Path
 
@@ -68,6 +69,30 @@ class ContentionTest(NodeTest):
         self.cluster[2].kill()
         del clients[2::3]
         self.assertEqual(self.settle(clients, lost=50), 100)
+
+    def test_paused_node(self):
+        clients = self.crowd(600, TAKE)
+        clients[2].recv(1, socket.MSG_PEEK)
+        self.cluster[2].process.send_signal(signal.SIGSTOP)
+        time.sleep(1.5)
+        self.cluster[2].process.send_signal(signal.SIGCONT)
+        self.assertEqual(self.settle(clients), 600)
+
+    def test_logged_bytes(self):
+        client = connect(self.cluster[0])
+        client.rpush("list", *range(40))
+        client.mset({f"value{number}": bytes(20_000) for number in range(40)})
+
+        def logged():
+            # The counters are sampled.
+            time.sleep(2)
+            return float(re.search(r"^cyclades_disk_wal_write_bytes_total (\S+)", self.cluster[0].text("/metrics"), re.MULTILINE)[1])
+
+        before = logged()
+        replies = client.pipeline().incr("a").execute_command("SORT_RO", "list", "GET", "value*").execute()
+        self.assertEqual([len(value) for value in replies[1]], [20_000] * 40)
+        client.eval("redis.call('INCR', 'a') redis.call('SET', 'b', ARGV[1])", 0, bytes(900_000))
+        self.assertLess(logged() - before, 1_500_000)
 
     def test_no_majority(self):
         clients = self.crowd(300, TAKE)

@@ -119,7 +119,11 @@ final class OpenAttempt {
       fallthrough
     case .stalled:
       transaction.endTurn()
-      transaction.dissolveGroup()
+      guard transaction.noteStall() else {
+        release()
+        return transaction.dissolveGroup(forGood: false)
+      }
+      fallthrough
     case .conflict:
       if transaction.joinGroup() { return release() }
       transaction.openGroup()

@@ -26,6 +26,8 @@ final class Transaction {
   private var isInteractive = false
   private var mayGroup = true
   private var spansShards = false
+  /// Whether it has met a stalled lock or a silent shard on its own. It then groups only with its like.
+  private var hasStalled = false
   /// The signature under which others can join it.
   private var openSignature: UInt64?
 
@@ -51,8 +53,13 @@ final class Transaction {
     spansShards = plan.parts.count > 1
     if joinGroup() { return }
     var uses = spansShards || isInteractive ? plan.uses : []
-    // The calls of a script that declares no keys may all use the same.
-    if isInteractive, uses.isEmpty, let signature { uses = [(signature, plan.home, true)] }
+    // The calls of a script may all use keys that they do not declare.
+    if isInteractive, let signature {
+      retries.hotKeyCandidates.append(signature)
+      if uses.isEmpty || coordinator.hotKeys.containsAny(of: [signature]) {
+        uses.append((signature, plan.home, true))
+      }
+    }
     turn = coordinator.contention.enter(uses, home: isInteractive ? nil : plan.home, coordinator) {
       [self] in
       if retries.isOverdue { return finish(.timedOut) }
@@ -120,7 +127,7 @@ final class Transaction {
     return program.reassignment?.isMerge == false
       || program.form == .multi
         && program.commands.contains { PackedCommand.command(of: $0)?.scope == .scan }
-      || version.has(.unloggedLoans) && plan.hasLoans && program.isReadOnly
+      || version.has(.unloggedLoans) && plan.hasLoans && plan.combinesForRead
       || version.has(.retainedCalls) && program.commands.contains(where: hasLargeScriptArgument)
   }
 
@@ -172,9 +179,11 @@ final class Transaction {
     guard mayGroup, mayUseCalls, retries.hasQueues, TransactionGroup.admits(program) else {
       return nil
     }
-    let keys = retries.hotKeyCandidates
-    if isInteractive { return keys.first ?? Predictions.hash(program, coordinator.list) }
-    return spansShards ? keys.reduce(0, &+) : nil
+    let hash =
+      isInteractive
+      ? Predictions.hash(program, coordinator.list, ignoresKey: true)
+      : spansShards ? retries.hotKeyCandidates.reduce(0, &+) : nil
+    return hash.map { hasStalled ? ~$0 : $0 }
   }
 
   /// Leaves its further attempts to a waiting transaction, if there is one with room.
@@ -208,13 +217,23 @@ final class Transaction {
     coordinator.groupLeaders[signature] = nil
   }
 
-  /// Has the members run alone, because the trouble may be that of only one.
-  func dissolveGroup() {
-    guard let group = group.take() else { return }
-    mayGroup = false
-    for member in group.members {
-      member.mayGroup = false
-      member.start()
+  /// Returns false if it has a group, of which only some may have met the stall.
+  func noteStall() -> Bool {
+    if group == nil { hasStalled = true }
+    return hasStalled
+  }
+
+  /// Has each transaction of its group make the next attempt alone.
+  func dissolveGroup(forGood: Bool) {
+    for one in [self] + (group.take()?.members ?? []) {
+      one.mayGroup = !forGood
+      if one.retries.isOverdue {
+        one.finish(.timedOut)
+      } else if forGood, one !== self {
+        one.start()
+      } else {
+        one.attempt()
+      }
     }
   }
 }

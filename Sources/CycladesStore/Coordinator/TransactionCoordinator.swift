@@ -105,7 +105,7 @@ package final class TransactionCoordinator {
   var heldCommits: [(id: TransactionID, verdict: Verdict, home: Int)] = []
   private let entryBytesMax = Knobs.current.entryBytesMax
   /// A script with a larger argument runs at its coordinator, so that only the call that writes it is logged.
-  package let largeArgumentBytes = Knobs.current.transferPieceBytes
+  package let largeArgumentBytes = 2 * Knobs.current.inlineValueBytesMax
   private let pipelines = PipelineBatcher()
   private var lastID: TransactionID
   /// By home, the decisions that all participants have applied.

@@ -38,6 +38,8 @@ struct TransactionPlan {
   /// Whether a command runs in parts. In a pipeline MSET does not count, since it reads no key.
   private(set) var isDivided = false
   private(set) var mayRelocate = false
+  /// Whether a command that only reads needs its keys at the home.
+  private(set) var combinesForRead = false
 
   private let table: SlotTable
   private let template: Share
@@ -152,6 +154,7 @@ struct TransactionPlan {
     let atHome = whole.filter {
       $0.namesKeysItself || $0.positions.count > 1 && Set($0.keys.map(owner)).count > 1
     }
+    combinesForRead = atHome.contains { $0.command?.isReadOnly == true }
     let scripts = atHome.filter(\.isScript)
     mayRelocate =
       !scripts.isEmpty && scripts.allSatisfy(\.positions.isEmpty) && hints.discovered.isEmpty

@@ -74,8 +74,6 @@ struct TransactionProgram {
   /// Set for batches of pipelines, which are so few that each commit can name the open ones.
   var mayShareLocks = false
 
-  var isReadOnly: Bool { commands.allSatisfy { PackedCommand.command(of: $0)?.isReadOnly == true } }
-
   var hasScripts: Bool {
     commands.contains { PackedCommand.command(of: $0)?.flags.contains(.script) == true }
   }

@@ -32,6 +32,8 @@ final class CallGraph {
     var result: CallResult?
     /// The last run that has listed it.
     var run = 0
+    /// A loop that repeats a call must not earn more guesses by that.
+    var wasHit = false
   }
 
   /// One shard in the current run.
@@ -116,7 +118,11 @@ final class CallGraph {
     }
     lastNumber = UInt32(index + 1)
     let result = nodes[index].result
-    if result == nil { missCount += 1 } else if recent.contains(index) { recentHitCount += 1 }
+    if result == nil {
+      missCount += 1
+    } else if recent.contains(index), !exchange(&nodes[index].wasHit, with: true) {
+      recentHitCount += 1
+    }
     // A command that fails changes nothing.
     guard result?.isError != true, nodes[index].run != run else { return result }
     nodes[index].run = run

@@ -167,8 +167,7 @@ final class InteractiveExecution {
   private func fail(_ reply: [UInt8]) {
     if transaction.group == nil { return attempt.abort(.rejected(reply)) }
     attempt.release()
-    transaction.dissolveGroup()
-    transaction.attempt()
+    transaction.dissolveGroup(forGood: true)
   }
 
   private func retry(after error: StepError) {

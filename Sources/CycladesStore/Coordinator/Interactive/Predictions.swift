@@ -27,7 +27,9 @@ final class Predictions {
   }
 
   /// Programs with the same first command, first argument and first key count as the same.
-  static func hash(_ program: TransactionProgram, _ list: ArgumentList) -> UInt64? {
+  static func hash(_ program: TransactionProgram, _ list: ArgumentList, ignoresKey: Bool = false)
+    -> UInt64?
+  {
     guard program.form != .pipeline, let packed = program.commands.first,
       let header = PackedCommand.decode(packed.rawSpan, into: list),
       let command = Command.coded(header.code), list.count > 0
@@ -36,7 +38,8 @@ final class Predictions {
     var positions = command.keyPositions(ofPacked: arguments)
     // A call by digest has its source in the context.
     return Ring.position(of: arguments[0]) &* 3
-      &+ Ring.position(of: arguments[positions.next() ?? 0]) &+ UInt64(header.code) &+ UInt64(
+      &+ Ring.position(of: arguments[ignoresKey ? 0 : positions.next() ?? 0]) &+ UInt64(header.code)
+      &+ UInt64(
         program.context.count) << 16
   }
 

@@ -324,8 +324,9 @@
       guard unsafe shard.pointee.clusterVersion.has(.redis74Scripts) else {
         return unsafe (time / 1000, time % 1000 * 1000)
       }
+      // Steps depend on the router's guesses, and every run must see the same times.
       let now = unsafe shard.pointee.scripts.clock.next(
-        atLeast: (router?.startTime() ?? startedAt) + cyc_script_microseconds(answer),
+        atLeast: router?.startTime() ?? startedAt + cyc_script_microseconds(answer),
         isLogged: isLogged)
       return (Int64(now / 1_000_000), Int64(now % 1_000_000))
     }

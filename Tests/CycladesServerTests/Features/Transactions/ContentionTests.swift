@@ -36,13 +36,17 @@ final class ContentionTests {
     (0..<count).map(String.init).joined(separator: " ")
   }
 
-  @Test("workers on one queue wait outside the log")
-  func workers() {
+  @Test("workers on one queue share log entries", arguments: ["2 a b", "0", "1 worker#"])
+  func workers(declared: String) {
+    func takeJob(_ worker: Int) -> String {
+      #"EVAL "return redis.call('INCR', 'job' .. redis.call('RPOPLPUSH', 'a', 'b'))" "#
+        + declared.replacing("#", with: "\(worker)")
+    }
     let workers = (0..<60).map { cluster.client(of: $0 % 3) }
     workers[0].call("RPUSH a \(numbers(120))")
-    let alone = entries { for _ in workers { #expect(workers[0].call(Self.takeJob) == ":1") } }
+    let alone = entries { for _ in workers { #expect(workers[0].call(takeJob(0)) == ":1") } }
     let together = entries {
-      for worker in workers { worker.write([Self.takeJob]) }
+      for (index, worker) in workers.enumerated() { worker.write([takeJob(index)]) }
       for worker in workers { #expect(worker.awaitReplies() == ":1") }
     }
     #expect(together <= alone / 2)
@@ -78,7 +82,10 @@ final class ContentionTests {
 
   @Test(
     "a loop of dependent calls takes few trials",
-    arguments: ["redis.call('SPOP', 'a')", "redis.call('SMEMBERS', 'a')[1]"])
+    arguments: [
+      "redis.call('SET', 'c', redis.call('TIME')[2]) and redis.call('SPOP', 'a')",
+      "redis.call('SPOP', 'a')", "redis.call('SMEMBERS', 'a')[1]",
+    ])
   func loop(next: String) {
     let client = cluster.client(of: 0)
     client.call("SADD a \(numbers(150))")
