@@ -116,8 +116,7 @@ std::shared_ptr<const arrow::KeyValueMetadata> arrow_metadata(
   std::shared_ptr<arrow::Schema> inferred;
   PARQUET_THROW_NOT_OK(parquet::arrow::FromParquetSchema(&schema, &inferred));
   arrow::Schema whole(with_arrow_types(inferred->fields(), fields));
-  PARQUET_ASSIGN_OR_THROW(
-    auto bytes, arrow::ipc::SerializeSchema(whole, arrow::system_memory_pool()));
+  PARQUET_ASSIGN_OR_THROW(auto bytes, arrow::ipc::SerializeSchema(whole, heap));
   return arrow::key_value_metadata({schema_key}, {arrow::util::base64_encode(bytes->ToString())});
 }
 

@@ -55,8 +55,7 @@ void shred(std::string_view value, const Field &field, std::deque<LeafBuilder> &
 // Buffers that the columns of a writer use in turn.
 struct Scratch {
   Bytes values, fixed, page;
-  std::shared_ptr<arrow::ResizableBuffer> compressed =
-    parquet::AllocateBuffer(arrow::system_memory_pool());
+  std::shared_ptr<arrow::ResizableBuffer> compressed = parquet::AllocateBuffer(heap);
 };
 
 // A column chunk, whose compressed pages stay in memory until its row group ends. It fills pages

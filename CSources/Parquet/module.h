@@ -1,7 +1,6 @@
 // What the files of the Parquet module share. Inside it, errors are exceptions.
 #pragma once
 
-#include <arrow/memory_pool.h>
 #include <parquet/api/reader.h>
 #include <parquet/api/writer.h>
 
@@ -11,6 +10,8 @@
 #include <deque>
 #include <stdexcept>
 #include <string>
+
+#include "heap.h"
 
 extern "C" {
 #include "CCycladesRows.h"
@@ -85,7 +86,7 @@ inline std::string_view text_at(const cyc_column &column, int index) {
 // A growing array of trivial values, which is not zeroed and is followed by CYC_COLUMN_SLACK bytes.
 template <typename T> class Array {
 public:
-  explicit Array(arrow::MemoryPool *from = arrow::system_memory_pool()) : pool(from) {}
+  explicit Array(arrow::MemoryPool *from = heap) : pool(from) {}
   Array(const Array &) = delete;
   ~Array() {
     if (bytes) pool->Free(bytes, capacity);

@@ -14,8 +14,7 @@ using arrow::Status;
 struct LimitedPool final : arrow::ProxyMemoryPool {
   const int64_t limit;
 
-  explicit LimitedPool(int64_t bytes)
-    : ProxyMemoryPool(arrow::system_memory_pool()), limit(bytes) {}
+  explicit LimitedPool(int64_t bytes) : ProxyMemoryPool(heap), limit(bytes) {}
 
   Status check(int64_t more) {
     if (more <= limit - bytes_allocated()) return Status::OK();

@@ -7,6 +7,7 @@
 
 namespace cyclades {
 
+// Collects the file in pieces that reuse the memory of written pages, so a row group is held once.
 class Sink final : public arrow::io::OutputStream {
 public:
   arrow::Status Close() override { return arrow::Status::OK(); }
@@ -14,25 +15,31 @@ public:
   arrow::Result<int64_t> Tell() const override { return position; }
   using OutputStream::Write;
   arrow::Status Write(const void *data, int64_t count) override {
-    bytes.append(text_of(data, count));
+    for (std::string_view rest = text_of(data, count); !rest.empty();) {
+      if (pieces.empty() || pieces.back().size() == piece_bytes) {
+        pieces.emplace_back().reserve(piece_bytes);
+      }
+      const std::string_view fitting = rest.substr(0, piece_bytes - pieces.back().size());
+      pieces.back().append(fitting);
+      rest.remove_prefix(fitting.size());
+    }
     position += count;
     return arrow::Status::OK();
   }
 
-  void reserve(size_t more) {
-    bytes.extend(more);
-    bytes.resize(bytes.size() - more);
-  }
-
-  // Valid until the next write.
+  // The next piece, which is valid until the next call. Empty if there is none.
   std::string_view take() {
-    std::string_view taken = bytes.text();
-    bytes.resize(0);
+    if (pieces.empty()) return {};
+    taken = std::move(pieces.front());
+    pieces.pop_front();
     return taken;
   }
 
 private:
-  Bytes bytes;
+  static constexpr size_t piece_bytes = 256 << 10;
+
+  std::deque<std::string> pieces;
+  std::string taken;
   int64_t position = 0;
 };
 
@@ -76,7 +83,7 @@ public:
   }
 
 private:
-  // A row group ends at any of these sizes. Its compressed pages are then in memory twice.
+  // A row group ends at any of these sizes. MemoryShare.parquetBytes budgets for them.
   static constexpr int64_t group_raw_bytes = 32 << 20;
   static constexpr int64_t group_stored_bytes = 12 << 20;
   static constexpr int64_t group_dictionary_bytes = 16 << 20;
@@ -86,7 +93,7 @@ private:
     if (footer) return;
     schema.Init(schema_of(fields));
     parquet::WriterProperties::Builder properties;
-    properties.memory_pool(arrow::system_memory_pool())->compression(codec);
+    properties.memory_pool(heap)->compression(codec);
     footer = parquet::FileMetaDataBuilder::Make(&schema, properties.build());
   }
 
@@ -94,7 +101,7 @@ private:
     for (const Field &child : field.children) add_encoders(child);
     if (field.form != Field::scalar) return;
     auto *chunk = group->NextColumnChunk();
-    auto pages = parquet::PageWriter::Open(sink, codec, chunk, -1, -1, arrow::system_memory_pool(),
+    auto pages = parquet::PageWriter::Open(sink, codec, chunk, -1, -1, heap,
       /*buffered_row_group=*/false, nullptr, nullptr, /*page_write_checksum_enabled=*/true);
     encoders.push_back(LeafEncoder::make({field, chunk, std::move(pages), scratch}));
   }
@@ -125,9 +132,8 @@ private:
 
   void end_group() {
     if (!group) return;
-    sink->reserve(total(&LeafEncoder::stored_bytes) * 3 / 2);
     int64_t size = 0;
-    for (auto &encoder : encoders) size += encoder->close();
+    for (auto &encoder : encoders) size += std::exchange(encoder, nullptr)->close();
     encoders.clear();
     group->set_num_rows(std::exchange(group_rows, 0));
     std::exchange(group, nullptr)->Finish(size);

@@ -15,6 +15,7 @@
 // with a few small pages, and replace them with a huge one when they outgrow them.
 #include <assert.h>
 #include <errno.h>
+#include <malloc.h>
 #include <sys/mman.h>
 
 #include "order.h"
@@ -90,4 +91,10 @@ int cyc_shuffle_region_grow(cyc_shuffle_region *region, size_t bytes) {
   region->ready = target;
   assert(region->ready >= bytes);
   return 0;
+}
+
+void cyc_shuffle_trim_heap(void) {
+#ifdef __GLIBC__
+  malloc_trim(0);
+#endif
 }

@@ -4,7 +4,7 @@
 #include "cyc_column.h"
 
 // The module's cyc_parquet. The number changes with every change of this interface.
-#define CYC_PARQUET_SYMBOL "cyc_parquet_2"
+#define CYC_PARQUET_SYMBOL "cyc_parquet_3"
 
 // Added to a nested column whose values are wanted as JSON, and not in the module's own encoding.
 #define CYC_PARQUET_JSON 0x40000000
@@ -75,6 +75,7 @@ typedef struct {
   // For jobs on pairs, whose values write themselves as JSON: takes whole lines, with a member for
   // each column.
   bool (*write_json)(cyc_parquet_writer *, const void *lines, int64_t length);
-  // Returns the length of the file's next bytes, which are valid until the next call.
+  // Returns the length of the file's next bytes, which are valid until the next call. Call it
+  // until it returns 0.
   int64_t (*take)(cyc_parquet_writer *, bool is_last, const void **bytes);
 } cyc_parquet;

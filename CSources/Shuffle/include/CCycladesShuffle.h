@@ -45,6 +45,9 @@ static inline int cyc_shuffle_region_ensure(cyc_shuffle_region *region, size_t b
   return bytes <= region->ready ? 0 : cyc_shuffle_region_grow(region, bytes);
 }
 
+// Returns the free pages of malloc to the system.
+void cyc_shuffle_trim_heap(void);
+
 // ---------------------------------------------------------------------------------------------
 // Text. White space is what isspace() knows in the C locale: space \t \n \v \f \r. All other
 // bytes, zero and non-ASCII ones included, are content.

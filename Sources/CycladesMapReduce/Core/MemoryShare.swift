@@ -7,10 +7,15 @@ internal import CycladesTransport
 ///   blocks   map outputs that are kept in memory; the others are spilled      3/8
 ///   pieces   blocks read back from disk or from other workers for a merge     1/8
 ///
-/// The rest covers input windows, output buffers and allocation granularity.
+/// The rest covers input windows, output buffers and allocation granularity. A Parquet reader or
+/// writer takes its memory from the blocks, whose amount does not affect what a map task writes.
 struct MemoryShare: Hashable, Sendable {
   /// The most bytes of one record, and of the lines that reduce writes in one step.
   static let recordLimit = 1 << 30
+
+  /// What a thread sets aside for the footer and pages of the Parquet file that it reads, and later
+  /// for the row group that it writes.
+  private static let parquetBytes = 32 << 20
 
   let byteCount: Int
 
@@ -30,6 +35,11 @@ struct MemoryShare: Hashable, Sendable {
     max(64 << 20, (limits.memoryBytes ?? .max) / 4 * 3 / max(1, processes) - (64 << 20))
   }
 
+  /// The most threads for a budget. With a smaller share, a thread would spend it all on overhead.
+  static func threadLimit(budget: Int, usesParquet: Bool) -> Int {
+    max(1, budget / (usesParquet ? 2 * parquetBytes : 48 << 20))
+  }
+
   init(budget: Int, threads: Int) { byteCount = budget / max(1, threads) }
 
   var pairBytes: Int { byteCount / 8 * 3 }
@@ -37,4 +47,10 @@ struct MemoryShare: Hashable, Sendable {
   var pieceBytes: Int { byteCount / 8 }
   /// The size of a block: a merge holds one per run, so it is smaller where there is less memory.
   var blockSize: Int { min(256 << 10, max(16 << 10, byteCount / 512)) }
+
+  /// The bytes of map output that a job keeps in memory. Some remain with any budget, so that a
+  /// small job does not spill.
+  func residentLimit(usesParquet: Bool) -> Int {
+    usesParquet ? max(blockBytes - Self.parquetBytes, blockBytes / 8) : blockBytes
+  }
 }

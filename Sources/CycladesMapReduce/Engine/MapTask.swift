@@ -111,6 +111,8 @@ struct JobSetup: Hashable, Sendable {
   /// The attempt that runs here, with a reduce's partition in place of the map. It is not sent.
   var attempt = MapAttempt(job: 0, map: 0, attempt: 0)
 
+  var usesParquet: Bool { tableOutput?.isParquet == true || tables.contains(where: \.isParquet) }
+
   func naming(_ attempt: MapAttempt) -> JobSetup {
     var setup = self
     setup.attempt = attempt

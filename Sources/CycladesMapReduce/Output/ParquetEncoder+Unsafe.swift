@@ -45,8 +45,11 @@ internal import CCycladesColumns
         || module.functions.write_json(writer, bytes.baseAddress, Int64(bytes.count))
     else { throw failure }
     var start: UnsafeRawPointer?
-    let count = unsafe module.functions.take(writer, isLast, &start)
-    guard count >= 0 else { throw failure }
-    try unsafe write(UnsafeRawBufferPointer(start: start, count: Int(count)))
+    while true {
+      let count = unsafe module.functions.take(writer, isLast, &start)
+      guard count >= 0 else { throw failure }
+      if count == 0 { return }
+      try unsafe write(UnsafeRawBufferPointer(start: start, count: Int(count)))
+    }
   }
 }

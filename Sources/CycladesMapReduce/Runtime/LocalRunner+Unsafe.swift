@@ -1,3 +1,4 @@
+internal import CCycladesShuffle
 internal import CycladesSupport
 internal import CycladesTransport
 import Glibc
@@ -54,8 +55,8 @@ import Synchronization
     self.cancellation = cancellation
     let wanted = job.configuration.threads
     let available = wanted > 0 ? wanted : SystemLimits().processorCount
-    // With a smaller share of memory, a thread would spend it all on overhead.
-    let affordable = max(1, job.configuration.memoryBytes / (48 << 20))
+    let affordable = MemoryShare.threadLimit(
+      budget: job.configuration.memoryBytes, usesParquet: job.setup.usesParquet)
     threads = min(available, affordable, 256)
     mapsLeft = Atomic(job.plan.splits.count)
     trace = JobTrace(job.configuration.trace != nil)
@@ -75,6 +76,8 @@ import Synchronization
     if threads == 1 {
       work(0, pools[0]) { report(progress) }
     } else {
+      // The threads get their own heaps, and cannot reuse the pages that sampling the input freed.
+      if job.setup.usesParquet { cyc_shuffle_trim_heap() }
       for index in 0..<threads {
         let box = ThreadWork { [self] in
           JobCancellation.$current.withValue(cancellation) { work(index, pools[index]) {} }
@@ -131,7 +134,8 @@ import Synchronization
     do {
       let share = MemoryShare(budget: job.configuration.memoryBytes, threads: threads)
       let store = BlockStore(
-        pool: pool, folder: job.configuration.spillPath, limit: share.blockBytes)
+        pool: pool, folder: job.configuration.spillPath,
+        limit: share.residentLimit(usesParquet: job.setup.usesParquet))
       let memory = try TaskMemory(pool: pool, store: store, share: share)
       try mapAll(thread, memory, report)
       while mapsLeft.load(ordering: .acquiring) > 0 {

@@ -102,7 +102,8 @@ final class WorkerTasks {
         memory: try TaskMemory(
           pool: reactor.pool,
           store: BlockStore(
-            pool: reactor.pool, folder: settings.spillFolder, limit: share.blockBytes, usage: usage),
+            pool: reactor.pool, folder: settings.spillFolder,
+            limit: share.residentLimit(usesParquet: welcome.setup.usesParquet), usage: usage),
           share: share),
         driver: welcome.driver, kept: try jobs.store(of: welcome.setup).map(keptParts))
       sendHeartbeat(job)
