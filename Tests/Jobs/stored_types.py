@@ -269,6 +269,16 @@ class StoredTypeTest(JobTest):
         )
         self.within_budget("join --left large --right small --on k", 200)
 
+    def test_readers_and_writers_count_against_the_budget(self):
+        rows = 2_000_000
+        noise = pa.py_buffer(random.Random(1).randbytes(8 * rows))
+        column = pa.Array.from_buffers(pa.int64(), rows, [None, noise])
+        self.save("in", 120_000, **dict.fromkeys("abcdefghijkl", column))
+        self.within_budget(
+            "sort --by a --input in --format parquet --threads 4", 192 + 64, budget=192
+        )
+        self.assertEqual(pq.read_table(self.folder / "out")["l"].combine_chunks(), column.sort())
+
     def test_files_that_differ(self):
         for n in range(40):
             self.save(f"in/{n:02}.parquet", v=[1])

@@ -94,9 +94,9 @@ class JobTest(unittest.TestCase):
     def start_job(self, command, **options):
         return self.start(CYCLADES, "mapreduce", *shlex.split(command), **options)
 
-    def within_budget(self, command, mebibytes=128):
+    def within_budget(self, command, mebibytes=128, budget=64):
         job = self.start_job(
-            f"{command} --memory 64 --no-sync --overwrite --output out"
+            f"{command} --memory {budget} --no-sync --overwrite --output out"
         )
         peak = 0
         while not os.waitid(os.P_PID, job.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
