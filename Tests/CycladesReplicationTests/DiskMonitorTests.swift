@@ -1,3 +1,4 @@
+import CycladesPaxos
 import Testing
 
 @testable import CycladesReplication
@@ -25,6 +26,18 @@ struct DiskMonitorTests {
   @Test mutating func onlySeveralSlowWritesInARowCount() {
     let faults = [900, 10, 500, 500, 500, 5000, 600, 10].map { write(lasting: $0) }
     #expect(faults == [nil, nil, nil, nil, .slow, .stalled, .slow, nil])
+  }
+
+  @Test func aPeersHealthyReactorDoesNotHideTheFaultOfAnother() {
+    var faults = PeerDiskFaults()
+    faults.note(.stalled, of: 3, reactor: 1, among: 3)
+    faults.note(.slow, of: 3, reactor: 2, among: 3)
+    faults.note(nil, of: 3, reactor: 0, among: 3)
+    #expect(faults.worst == [3: .stalled])
+    faults.note(nil, of: 3, reactor: 1, among: 3)
+    #expect(faults.worst == [3: .slow])
+    faults.note(nil, of: 3, reactor: 0, among: 2)
+    #expect(faults.worst.isEmpty)
   }
 
   @Test mutating func anIdleDiskIsProbed() {

@@ -7,13 +7,15 @@ extension ReplicaHost {
 
   /// The same for this node and the connected ones.
   package var diskFaults: [NodeID: DiskFault] {
-    knownDiskFaults.filter { $0.key == node || peerDirectory.isConnected($0.key) }
+    var faults = peerDiskFaults.worst.filter { peerDirectory.isConnected($0.key) }
+    faults[node] = loggedDiskFault
+    return faults
   }
 
   /// Logs a change of `diskFault`.
   func checkDisk() {
-    guard diskFault != knownDiskFaults[node] else { return }
-    knownDiskFaults[node] = diskFault
+    guard diskFault != loggedDiskFault else { return }
+    loggedDiskFault = diskFault
     let metadata: Logger.Metadata = ["folder": "\(folder.path)"]
     switch diskFault {
     case .stalled:

@@ -55,6 +55,8 @@ extension ReplicaHost {
     var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
     heartbeat.flags = Frames.acceptsWatchdog | (isSlow ? Frames.isSlowHeartbeat : 0)
     heartbeat.flags |= diskFault?.rawValue ?? 0
+    heartbeat.extra = UInt64(configuration.share.index)
+    heartbeat.count = UInt32(configuration.share.count)
     heartbeat.token = folderGeneration
     heartbeat.time = reactor.wallClockMilliseconds
     send(&heartbeat, RawSpan(), to: peer)
@@ -71,7 +73,9 @@ extension ReplicaHost {
     }
     noteStalls(in: heartbeat, of: peer)
     if heartbeat.flags & Frames.fromWatchdog == 0 {
-      knownDiskFaults[peer] = DiskFault(heartbeatFlags: heartbeat.flags)
+      peerDiskFaults.note(
+        DiskFault(heartbeatFlags: heartbeat.flags), of: peer, reactor: heartbeat.extra,
+        among: heartbeat.count)
     }
   }
 

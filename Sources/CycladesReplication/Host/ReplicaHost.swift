@@ -70,8 +70,8 @@ public final class ReplicaHost {
   /// The last incarnation with which each peer was re-added.
   var readdedFolders: [NodeID: UInt64] = [:]
   var departures = Departures()
-  /// By node: what its last heartbeat said about its disk, or what this node has logged about its own.
-  var knownDiskFaults: [NodeID: DiskFault] = [:]
+  var peerDiskFaults = PeerDiskFaults()
+  var loggedDiskFault: DiskFault?
   private var poolReleaseAt: UInt64 = 0
   /// When peers are next checked for lost folders and departures.
   private var peerCheckAt: UInt64 = 0

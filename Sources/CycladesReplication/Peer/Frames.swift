@@ -14,7 +14,8 @@ enum Frames {
   static let fromWatchdog: UInt16 = 2
   /// On a heartbeat: the next one follows only after the slow interval.
   static let isSlowHeartbeat: UInt16 = 4
-  // `DiskFault` has the next flags of a heartbeat.
+  // `DiskFault` has the next flags of a heartbeat. They are about reactor `extra` of the sender's
+  // `count`, which are both 0 up to release 0.3.0.
 
   /// The kind of a `reply` frame, stored in its flags.
   enum ReplyKind: UInt16 {
