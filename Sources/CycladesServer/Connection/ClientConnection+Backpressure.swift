@@ -14,6 +14,8 @@ struct SlowReader {
   /// When the client was first seen not to read.
   fileprivate var since: Instant?
   fileprivate(set) var backlog: InputBacklog?
+  /// Whether the connection stays open only until the client has read its last replies.
+  fileprivate(set) var isLingering = false
 }
 
 extension ClientConnection {
@@ -110,6 +112,24 @@ extension ClientConnection {
   func drained() {
     slowReader.since = nil
     window.narrow()
-    resumeIfPossible()
+    if slowReader.isLingering { resumeOrClose() } else { resumeIfPossible() }
+  }
+
+  /// Keeps a finished connection with a long send queue open until `drained`, and returns whether
+  /// it does. A flushing close would drop what the client has not read after `flushTimeout`.
+  func postponeClose() -> Bool {
+    guard flags.contains(.authenticated),
+      reactor.queuedBytes(connection) > clients.windowLimits.queuedMax
+    else { return false }
+    if !exchange(&slowReader.isLingering, with: true) { killUnlessReading() }
+    return true
+  }
+
+  private func killUnlessReading() {
+    let queued = reactor.queuedBytes(connection)
+    reactor.schedule(after: Self.slowReaderTimeout) { [weak self] in
+      guard let self, isRegistered else { return }
+      if reactor.queuedBytes(connection) < queued { killUnlessReading() } else { kill() }
+    }
   }
 }

@@ -591,7 +591,7 @@ final class ClientConnection {
   /// A subscriber that does not read is disconnected, so that messages do not pile up. Neither its
   /// replies nor this message, which may be larger than the limit, count towards that.
   func push(_ message: [UInt8]) {
-    if isKilled { return }
+    if isKilled || slowReader.isLingering { return }
     pushedBytes = min(pushedBytes, reactor.queuedBytes(connection) + replies.parkedBytes)
     guard pushedBytes <= clients.subscriberBytesMax else {
       clients.statistics.counters.slowSubscribers += 1
@@ -642,7 +642,7 @@ final class ClientConnection {
     // As in Redis, drop the commands of a client that gave up during CLIENT PAUSE.
     if isInClientPause { isEnding = true }
     scheduleBacklog()
-    return isDone ? .close : .keepSending
+    return isDone && !postponeClose() ? .close : .keepSending
   }
 
   /// The connection has closed. Deferred commands still run; completions will find no client.
@@ -663,7 +663,7 @@ final class ClientConnection {
   }
 
   private func closeIfDone() {
-    if isDone { close() }
+    if isDone, !postponeClose() { close() }
   }
 
   private func close() {

@@ -88,6 +88,20 @@ extension ServerTests {
       }
     }
 
+    @Test("a client may take its time to read long last replies", arguments: [true, false])
+    func lastReplies(quits: Bool) throws {
+      let server = try FakeServer { $0.reactor.flushTimeout = .seconds(1) }
+      defer { server.stop() }
+      let client = try server.client()
+      _ = try client.ask("SETRANGE", "k", "\((16 << 20) - 1)", "x")
+      try client.send(pipeline: [["GET", "k"]] + (quits ? [["QUIT"]] : []))
+      if !quits { client.finishSending() }
+      client.pause(milliseconds: 2000)
+      #expect(try client.read().text?.utf8.count == 16 << 20)
+      if quits { #expect(try client.read() == .ok) }
+      #expect(client.isClosed())
+    }
+
     @Test("a command that makes a value grow beyond what it brings is carried out")
     func growingValues() throws {
       let server = try FakeServer()
