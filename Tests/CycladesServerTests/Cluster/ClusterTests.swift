@@ -236,8 +236,13 @@ extension ServerTests {
         let leader = NodeID(try #require(report.shards[0].leader))
         let (backup, writer) = (try cluster.client(of: leader), try cluster.client(of: leader))
         let value = String(repeating: "v", count: 64 << 10)
+        // It also stops once the log is compacted, because an idle export expires.
         func write(until byteCount: Int) async throws {
-          for _ in 0..<400 where try await cluster.status(of: leader).log.bytes < byteCount {
+          var longest = 0
+          for _ in 0..<400 {
+            let length = try await cluster.status(of: leader).log.bytes
+            guard longest <= length, length < byteCount else { break }
+            longest = length
             #expect(try writer.ask("SET", "k", value) == .ok)
           }
           writer.pause(milliseconds: 200)
@@ -246,7 +251,8 @@ extension ServerTests {
         try await write(until: 6 << 20)
         #expect(try await cluster.status(of: leader).log.bytes >= 6 << 20)
         try await write(until: 9 << 20)
-        #expect(try backup.ask("CYCLADES", "EXPORT", "NEXT").isError("TRYAGAIN"))
+        let next = try backup.ask("CYCLADES", "EXPORT", "NEXT")
+        #expect(next.isError("TRYAGAIN"))
       }
     }
 

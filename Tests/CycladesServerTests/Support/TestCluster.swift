@@ -99,6 +99,11 @@ final class TestCluster {
       uniqueKeysWithValues: zip(Self.nodes, ports.map { .loopback(port: $0) }))
   }
 
+  /// Stops the nodes of a test that has thrown, which would slow down the later tests.
+  deinit {
+    for server in servers.values { Task { await server.stop() } }
+  }
+
   private func configuration(of node: NodeID) -> StoreServerConfiguration {
     var configuration = StoreServerConfiguration(
       node: node, peers: peers, directory: "\(folder)/node-\(node)")
