@@ -62,7 +62,7 @@ class GrowthTest(NodeTest):
             for node in joined:
                 node.text("/readyz")
             with load(joined, self.step):
-                shares = wait_for(lambda: self.shares(nodes + joined), began + 120 - time.monotonic())
+                shares = wait_for(lambda: self.shares(nodes + joined), seconds=began + 120 - time.monotonic())
                 held = ", ".join(f"{share:.0%}" for share in shares)
                 print(f"After {time.monotonic() - began:.0f} s: {shard_count()} shards; the nodes hold {held}.")
                 self.assertTrue(any("size" in reason for reason in self.reasons), self.reasons)

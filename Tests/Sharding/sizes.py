@@ -60,6 +60,9 @@ class SizesTest(NodeTest):
         nodes = self.nodes(3, "--shards=16")
         observer = connect(nodes[1])
         fill(observer, A, "'RPUSH', KEYS[1], string.rep('x', 4000)", 100_000)
+        # A follower applies a write after its reply.
+        clients = [connect(node) for node in nodes]
+        wait_for(lambda: len({client.info("memory")["used_memory"] for client in clients}) == 1)
         before = observer.info("memory")["used_memory"]
 
         def rename():
