@@ -28,8 +28,14 @@ func serveBacklog(_ configuration: ReplicatedConfiguration) async throws {
   let cluster = try await ActorCluster.start(
     configuration, actors: [Backlog.self], options: options)
   while let line = await nextLine() {
-    for (key, count) in try JSONDecoder().decode([String: Int].self, from: Data(line.utf8)) {
-      try await cluster.actor(Backlog.self, "sender").fill(key, with: count)
+    let counts = try JSONDecoder().decode([String: Int].self, from: Data(line.utf8))
+    // Concurrent calls share their fsyncs.
+    try await withThrowingTaskGroup(of: Void.self) { calls in
+      for (index, (key, count)) in counts.enumerated() {
+        if index >= 200 { try await calls.next() }
+        calls.addTask { try await cluster.actor(Backlog.self, "sender").fill(key, with: count) }
+      }
+      try await calls.waitForAll()
     }
   }
   await cluster.stop()

@@ -30,6 +30,15 @@ final class MethodWorkers: Sendable {
     var overdue = OverdueRuns()
     var lastNumber: UInt64 = 0
     var hasSpare = false, hasNotified = false, isStopped = false
+    /// How many of `busy`, from its start, the current pass of `tick` has yet to check.
+    var uncheckedCount = 0
+
+    /// The part of `busy` for one tick. Passes go backwards, as removals move runs, and so miss none.
+    mutating func nextToCheck() -> ArraySlice<MethodRun> {
+      let end = uncheckedCount == 0 ? busy.count : min(uncheckedCount, busy.count)
+      uncheckedCount = max(0, end - MethodWorkers.checksPerTick)
+      return busy[uncheckedCount..<end]
+    }
 
     mutating func release(_ activation: Activation, instance: (any AnyObject & Sendable)?) {
       activation.instance = instance
@@ -78,6 +87,8 @@ final class MethodWorkers: Sendable {
   private let notify: @Sendable () -> Void
 
   private static let idleMax = 1024
+  /// Bounds a tick, which with many suspended methods would take all of the reactor's time.
+  private static let checksPerTick = 256
 
   init(
     on executor: any TaskExecutor, node: NodeID, perform: @escaping Perform,
@@ -128,7 +139,7 @@ final class MethodWorkers: Sendable {
   func tick(at now: Instant, timeout: Duration, probeInterval: Duration) -> [RunningMethod] {
     var (late, slow) = ([RunningMethod](), [RunningMethod]())
     state.withLock { state in
-      for run in state.busy where !run.isAbandoned {
+      for run in state.nextToCheck() where !run.isAbandoned {
         run.endsJob = true
         guard let seenAt = run.seenAt, !run.isLoading.load(ordering: .relaxed) else {
           run.seenAt = now
