@@ -15,6 +15,9 @@ from nodes import NodeTest
 
 TAKE = b"EVAL \"local id = redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) return redis.call('INCR', 'job' .. id)\" 2 a b\r\n"
 UNDECLARED = TAKE.replace(b"KEYS", b"ARGV").replace(b'" 2', b'" 0')
+# Each client puts its number in place of the #.
+OWN_KEY = UNDECLARED.replace(b'" 0', b'" 1 worker#')
+OWN_SOURCE = UNDECLARED.replace(b'" 0', b' --#" 0')
 NOT_DONE = {b"-TRYAGAIN", b"-CLUSTERDOWN"}
 
 
@@ -29,8 +32,8 @@ class ContentionTest(NodeTest):
     def crowd(self, count, request):
         ports = [self.cluster[number % 3].plain for number in range(count)]
         clients = [self.enterContext(socket.create_connection(("127.0.0.1", port), 60)) for port in ports]
-        for client in clients:
-            client.sendall(request)
+        for number, client in enumerate(clients):
+            client.sendall(request.replace(b"#", b"%d" % number))
         return clients
 
     def settle(self, clients, lost=0):
@@ -46,12 +49,12 @@ class ContentionTest(NodeTest):
         return replies[b":1"]
 
     def test_workers(self):
-        for request in TAKE, UNDECLARED:
+        for request in TAKE, UNDECLARED, OWN_KEY, OWN_SOURCE:
             self.assertEqual(self.settle(self.crowd(200, request)), 200)
 
     def test_ten_thousand_waiters(self):
         other = connect(self.cluster[0])
-        for request in TAKE, UNDECLARED:
+        for request in TAKE, UNDECLARED, OWN_KEY, OWN_SOURCE:
             clients = self.crowd(10_000, request)
             for number in range(20):
                 self.assertTrue(other.mset({"{a}other": number, "{b}other": number}))
@@ -93,6 +96,14 @@ class ContentionTest(NodeTest):
         self.assertEqual([len(value) for value in replies[1]], [20_000] * 40)
         client.eval("redis.call('INCR', 'a') redis.call('SET', 'b', ARGV[1])", 0, bytes(900_000))
         self.assertLess(logged() - before, 1_500_000)
+
+        # Only its first call shows that it leaves the shard of its key.
+        source = "redis.call('INCR', KEYS[1]) redis.call('SET', 'b', ARGV[1])"
+        client.eval(source, 1, "a", bytes(100_000))
+        before = logged()
+        client.eval(source, 1, "a", bytes(450_000))
+        client.register_script(source)(["a"], [bytes(450_000)])
+        self.assertLess(logged() - before, 1_300_000)
 
     def test_no_majority(self):
         clients = self.crowd(300, TAKE)

@@ -144,6 +144,8 @@ package final class TransactionSimulation {
     shards = (0..<2 + random.index(below: 5)).map { _ in ([makeShard(), makeShard()], 0) }
     pipelineRate = [0, 250, 750][random.index(below: 3)]
     faultRate = [0, 5, 20][random.index(below: 3)]
+    // Their order is at stake only if several commits in a row are lost.
+    if seed % 32 == 13 { faultRate = 150 }
   }
 
   private func makeShard(isAlone: Bool = false) -> StoreShard {
@@ -255,7 +257,7 @@ package final class TransactionSimulation {
   private func sendCrowd(from node: Node) {
     busyCount += 1
     node.request = Request(([], []), .crowd)
-    var left = 1 + random.index(below: 12)
+    var left = 1 + random.index(below: random.chance(20) ? 100 : 12)
     for _ in 0..<left {
       let call = programs.pack([crowd!.nextCall(declaring: random.index(below: 3))])
       node.coordinator.run(call) { [unowned self, floor = crowd!.highest] result in

@@ -1,3 +1,5 @@
+internal import DequeModule
+
 /// Queues the transactions of one coordinator that would meet each other's locks.
 ///
 /// It is only an optimization: a hot key then costs no failed attempts.
@@ -19,9 +21,11 @@ final class LocalContention {
     let isAtHome: Bool
   }
 
-  private var queues: [UInt64: [Use]] = [:]
+  private var queues: [UInt64: Deque<Use>] = [:]
 
   private static let keysMax = 64
+  /// Keeps the work for a crowd on one key linear.
+  private static let lookbackMax = 64
   /// A transaction that takes longer may be stuck, and holds up no others.
   private static let turnMax = Duration.milliseconds(100)
 
@@ -43,7 +47,8 @@ final class LocalContention {
     let turn = Turn()
     for (hash, shard, isWrite) in uses {
       let isAtHome = shard == home
-      for earlier in (queues[hash] ?? []).reversed() where earlier.turn !== turn {
+      for earlier in (queues[hash] ?? []).reversed().prefix(Self.lookbackMax)
+      where earlier.turn !== turn {
         guard isWrite || earlier.isWrite, !isAtHome || !earlier.isAtHome else { continue }
         if earlier.turn.followers.isEmpty, !earlier.turn.isWaiting {
           limit(earlier.turn, coordinator)
@@ -63,7 +68,9 @@ final class LocalContention {
   /// Ends a turn; idempotent.
   func leave(_ turn: Turn, _ coordinator: TransactionCoordinator) {
     for hash in turn.hashes {
-      queues[hash]?.removeAll { $0.turn === turn }
+      if let index = queues[hash]?.firstIndex(where: { $0.turn === turn }) {
+        queues[hash]?.remove(at: index)
+      }
       if queues[hash]?.isEmpty == true { queues[hash] = nil }
     }
     let followers = turn.followers

@@ -119,9 +119,10 @@ final class OpenAttempt {
       fallthrough
     case .stalled:
       transaction.endTurn()
-      guard transaction.noteStall() else {
+      if transaction.group?.members.contains(where: { $0.obstacle != transaction.obstacle }) == true
+      {
         release()
-        return transaction.dissolveGroup(forGood: false)
+        return transaction.splitGroup()
       }
       fallthrough
     case .conflict:

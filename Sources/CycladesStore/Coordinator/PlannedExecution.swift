@@ -119,7 +119,10 @@ final class PlannedExecution {
   }
 
   private func retry(after error: StepError) {
-    if error == .conflict, program.hasScripts, transaction.isInVain { return switchToCalls() }
+    if error == .conflict, program.hasScripts, transaction.isNowExpectedToNeedCalls {
+      return switchToCalls()
+    }
+    if error.isLasting { transaction.obstacle = 1 }
     attempt.retry(after: error) { [self] in
       transaction.makePlan()?.lockNeeds(coordinator.list) ?? [:]
     }

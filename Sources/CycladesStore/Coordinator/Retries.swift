@@ -8,6 +8,8 @@ final class Retries {
   /// The keys that its waits make hot.
   var hotKeyCandidates: [UInt64] = []
   private(set) var count = 0
+  /// Whether it has met a lock.
+  private(set) var hasWaited = false
   private let mayWait: Bool
   private let deadline: Instant
   /// Replaces the deadline for waits in lock queues.
@@ -60,7 +62,7 @@ final class Retries {
   /// Schedules the next attempt; false if it is too late for one.
   func schedule(after error: StepError, _ attempt: @escaping () -> Void) -> Bool {
     let isConflict = error == .conflict
-    let isSlow = if case .unanswered = error { true } else { error == .stalled }
+    let isSlow = error.isLasting
     var isOverdue = isOverdue
     if isConflict, let queueDeadline, let now = coordinator.host?.now {
       isOverdue = now >= queueDeadline
@@ -69,6 +71,7 @@ final class Retries {
       if mayWait { coordinator.counters.timeouts += 1 }
       return false
     }
+    if isConflict { hasWaited = true }
     if isConflict { coordinator.counters.conflicts += 1 } else { leaveQueues() }
     // Claimed keys stay unused until the next attempt, so that must come soon.
     let delay = isSlow ? 20 : isConflict ? min(count / 4, 5) : min(count, 20)
@@ -103,6 +106,7 @@ final class Retries {
     guard !needs.isEmpty, let host = coordinator.host, needs.keys.allSatisfy(host.isReachable)
     else { return attempt() }
     queues.formUnion(needs.keys)
+    hasWaited = true
     LockWait(
       ticket, for: needs, until: queueDeadline ?? deadline, expectsStall: expectsStall, coordinator
     ) { [self] ending in

@@ -19,15 +19,17 @@ final class Transaction {
   /// The shards that may have a lock or a claim of this transaction.
   var visited: Set<Int> = []
   var refusedDecisionCount = 0
+  /// A hash of its keys that have met a stalled lock or a silent shard, or 0. Only transactions with the
+  /// same obstacle stay in one group.
+  var obstacle: UInt64 = 0
   private(set) var group: TransactionGroup?
+  private(set) var hasCommitted = false
 
   private let done: TransactionCoordinator.Completion
   private var turn: LocalContention.Turn?
   private var isInteractive = false
   private var mayGroup = true
   private var spansShards = false
-  /// Whether it has met a stalled lock or a silent shard on its own. It then groups only with its like.
-  private var hasStalled = false
   /// The signature under which others can join it.
   private var openSignature: UInt64?
 
@@ -62,13 +64,15 @@ final class Transaction {
     }
     turn = coordinator.contention.enter(uses, home: isInteractive ? nil : plan.home, coordinator) {
       [self] in
-      if retries.isOverdue { return finish(.timedOut) }
+      if retries.isOverdue { return timeOut() }
       guard let plan = makePlan() else { return }
       isInteractive = isInteractive || isExpectedToNeedCalls(plan)
       retries.resetAge()
       begin(plan)
     }
-    turn?.isWaiting == true ? openGroup() : begin(plan)
+    guard turn?.isWaiting == true else { return begin(plan) }
+    openGroup()
+    coordinator.admission.leave(self)
   }
 
   func makePlan() -> TransactionPlan? {
@@ -101,13 +105,13 @@ final class Transaction {
   func attemptWithCalls() {
     isInteractive = true
     coordinator.predictions.noteInteractive(program, coordinator.list)
-    guard turn == nil, !retries.isOverdue else { return attempt() }
+    guard turn == nil else { return attempt() }
     retries.leaveQueues()
     start()
   }
 
   /// Whether others have found out meanwhile that loans will not serve it.
-  var isInVain: Bool {
+  var isNowExpectedToNeedCalls: Bool {
     !isInteractive && turn == nil && makePlan().map(isExpectedToNeedCalls) == true
   }
 
@@ -117,8 +121,11 @@ final class Transaction {
   }
 
   private func isExpectedToNeedCalls(_ plan: TransactionPlan) -> Bool {
-    mayUseCalls && (plan.hasLoans || program.hasScripts)
-      && coordinator.predictions.expectsInteractive(program, coordinator.list)
+    guard mayUseCalls, plan.hasLoans || program.hasScripts else { return false }
+    // Its calls with other declared keys are waiting for each other.
+    let isContended =
+      program.hasScripts && coordinator.hotKeys.containsAny(of: [scriptSignature].compactMap { $0 })
+    return isContended || coordinator.predictions.expectsInteractive(program, coordinator.list)
   }
 
   /// Whether loans cannot serve it, or would log a read's values or a large argument.
@@ -143,47 +150,52 @@ final class Transaction {
   /// Lets the next transaction of this coordinator try its keys.
   func endTurn() {
     if let turn = turn.take() { coordinator.contention.leave(turn, coordinator) }
+    coordinator.admission.leave(self)
+  }
+
+  /// Ends it after a wait within its coordinator.
+  func timeOut() {
+    coordinator.counters.timeouts += 1
+    finish(.timedOut)
   }
 
   func finish(_ result: TransactionResult, hasCommitted: Bool = false) {
+    self.hasCommitted = hasCommitted
     endTurn()
     closeGroup()
     retries.leaveQueues(hasCommitted: hasCommitted)
     holdsCommit = false
     done(result)
-    guard let group else { return }
-    for (index, member) in group.members.enumerated() {
-      switch result {
-      case .executed:
-        member.finish(
-          coordinator.plantedBug == .groupSharesReply ? result : .executed(group.replies[index]))
-      case .failed(.unknown) where coordinator.plantedBug != .groupRepeatsUnknown:
-        member.finish(result)
-      default: member.retries.isOverdue ? member.finish(result) : member.start()
-      }
-    }
+    group?.finish(result)
   }
 
   /// Reports what has become of an unknown outcome; `nil` if it was not executed.
   func finishLate(_ reply: [UInt8]?) {
     late?(reply ?? [])
-    guard let group else { return }
-    for (member, own) in zip(group.members, group.replies) { member.late?(reply == nil ? [] : own) }
+    group?.finishLate(isExecuted: reply != nil)
   }
 
   // MARK: - Groups
 
+  private var scriptSignature: UInt64? {
+    Predictions.hash(program, coordinator.list, ignoresKey: true)
+  }
+
   /// Equal for transactions that may share a group. A group locks all its keys, so it is only for those
   /// that would lock each other out anyway.
   private var signature: UInt64? {
-    guard mayGroup, mayUseCalls, retries.hasQueues, TransactionGroup.admits(program) else {
+    guard mayGroup, mayUseCalls, retries.hasQueues,
+      TransactionGroup.admits(program, coordinator.list)
+    else {
       return nil
     }
+    // Each worker of a queue may move its jobs to a list of its own.
+    let isMove = program.form == .command && !program.hasScripts
     let hash =
       isInteractive
-      ? Predictions.hash(program, coordinator.list, ignoresKey: true)
-      : spansShards ? retries.hotKeyCandidates.reduce(0, &+) : nil
-    return hash.map { hasStalled ? ~$0 : $0 }
+      ? scriptSignature
+      : spansShards ? retries.hotKeyCandidates.prefix(isMove ? 1 : .max).reduce(0, &+) : nil
+    return hash.map { $0 ^ obstacle }
   }
 
   /// Leaves its further attempts to a waiting transaction, if there is one with room.
@@ -191,10 +203,7 @@ final class Transaction {
     guard !coordinator.groupLeaders.isEmpty, group == nil, let signature,
       let leader = coordinator.groupLeaders[signature], retries.mayFollow(leader.retries)
     else { return false }
-    let group = leader.group ?? TransactionGroup()
-    leader.group = group
-    group.members.append(self)
-    if group.members.count >= TransactionGroup.countMax { leader.closeGroup() }
+    leader.add(self)
     endTurn()
     retries.leaveQueues()
     return true
@@ -217,23 +226,31 @@ final class Transaction {
     coordinator.groupLeaders[signature] = nil
   }
 
-  /// Returns false if it has a group, of which only some may have met the stall.
-  func noteStall() -> Bool {
-    if group == nil { hasStalled = true }
-    return hasStalled
-  }
-
-  /// Has each transaction of its group make the next attempt alone.
-  func dissolveGroup(forGood: Bool) {
-    for one in [self] + (group.take()?.members ?? []) {
-      one.mayGroup = !forGood
-      if one.retries.isOverdue {
-        one.finish(.timedOut)
-      } else if forGood, one !== self {
-        one.start()
+  /// Forms a group for each obstacle, which makes its next attempt.
+  func splitGroup() {
+    var leaders = [self]
+    for member in group.take()?.members ?? [] {
+      if let leader = leaders.first(where: { $0.obstacle == member.obstacle }) {
+        leader.add(member)
       } else {
-        one.attempt()
+        leaders.append(member)
       }
     }
+    for leader in leaders { leader.retries.isOverdue ? leader.timeOut() : leader.attempt() }
+  }
+
+  /// Has each transaction of its group go on alone.
+  func dissolveGroup() {
+    for one in [self] + (group.take()?.members ?? []) {
+      one.mayGroup = false
+      one.retries.isOverdue ? one.timeOut() : one === self ? attempt() : one.start()
+    }
+  }
+
+  private func add(_ member: Transaction) {
+    let group = group ?? TransactionGroup()
+    self.group = group
+    group.members.append(member)
+    if group.members.count >= TransactionGroup.countMax { closeGroup() }
   }
 }

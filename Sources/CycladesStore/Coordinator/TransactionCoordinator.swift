@@ -93,6 +93,7 @@ package final class TransactionCoordinator {
   let plantedBug: TransactionBug?
   let list = ArgumentList()
   let contention = LocalContention()
+  let admission = ScriptAdmission()
   let predictions = Predictions()
   let hotKeys = HotKeys()
   /// By signature, a waiting transaction that others may join; see ``TransactionGroup``.
@@ -126,6 +127,7 @@ package final class TransactionCoordinator {
   package func release() {
     host = nil
     contention.removeAll()
+    admission.removeAll()
     lockWaits = [:]
     groupLeaders = [:]
     for copies in exchange(&lookaheads, with: [:]).values { copies.abandon() }
@@ -153,6 +155,7 @@ package final class TransactionCoordinator {
     if let scan = SpanningScan(program, retries, done) { return scan.start() }
     let transaction = Transaction(program, retries, done)
     transaction.late = late
+    if program.hasScripts { return admission.enter(transaction) }
     guard program.isPlainRead, shard == nil, !needsUpload(packed.count) else {
       return transaction.start()
     }
@@ -169,6 +172,11 @@ package final class TransactionCoordinator {
   ) {
     guard isDeferred || !mayWait else { return pipelines.add(pipeline, self, done) }
     PipelineBatcher.runAlone(pipeline.commands.bytes, Retries(self, mayWait: mayWait), done)
+  }
+
+  /// Whether a script has used several shards in its last call here with a large argument.
+  package func expectsSeveralShards(ofScript digest: UInt64) -> Bool {
+    predictions.spanningScripts.contains(digest)
   }
 
   /// A blocking command with only one of its keys; `nil` if it needs two, as BLMOVE does.

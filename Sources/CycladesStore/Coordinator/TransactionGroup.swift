@@ -1,3 +1,5 @@
+internal import CycladesStateMachine
+
 /// Group commit on a hot key: like transactions that wait at one coordinator run one after the other
 /// within the attempt of the first, so that they share its turn and its log entries.
 final class TransactionGroup {
@@ -13,9 +15,28 @@ final class TransactionGroup {
   private static let programBytesMax = 64 << 10
 
   /// False for a program that must commit or fail alone.
-  static func admits(_ program: TransactionProgram) -> Bool {
-    (program.hasScripts || program.form == .multi) && program.watched.isEmpty
-      && program.session == nil
-      && program.author.isEmpty && program.byteCount <= programBytesMax
+  static func admits(_ program: TransactionProgram, _ list: ArgumentList) -> Bool {
+    guard program.watched.isEmpty, program.session == nil, program.author.isEmpty,
+      program.byteCount <= programBytesMax
+    else { return false }
+    // Any other command across shards would take a trial for each member.
+    return program.hasScripts || program.form == .multi
+      || program.commands.first.flatMap { UnpackedCommand($0, list) }?.listSides != nil
+  }
+
+  /// Passes on the result of the first. If that was not executed, the others go on without it.
+  func finish(_ result: TransactionResult) {
+    for (index, member) in members.enumerated() {
+      let bug = member.coordinator.plantedBug
+      switch result {
+      case .executed: member.finish(bug == .groupSharesReply ? result : .executed(replies[index]))
+      case .failed(.unknown) where bug != .groupRepeatsUnknown: member.finish(result)
+      default: member.retries.isOverdue ? member.finish(result) : member.start()
+      }
+    }
+  }
+
+  func finishLate(isExecuted: Bool) {
+    for (member, reply) in zip(members, replies) { member.late?(isExecuted ? reply : []) }
   }
 }

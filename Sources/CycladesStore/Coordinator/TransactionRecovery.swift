@@ -47,7 +47,9 @@ package final class TransactionRecovery {
         Self.decisionTimeout
           + UInt32(decision.writeBacks.reduce(0) { $0 + $1.commands.count } / 25_000))
       {
-        coordinator.commit(id, state.verdict(on: id)!, home: number)
+        var verdict = state.verdict(on: id)!
+        if coordinator.plantedBug == .recoversOutOfOrder { verdict.predecessors = [] }
+        coordinator.commit(id, verdict, home: number)
       }
       for id in workspaces.keys.sorted()
       where state.prepared[id] == nil && isOverdue(id, Self.uploadTimeout) {

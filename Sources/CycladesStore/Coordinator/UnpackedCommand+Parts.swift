@@ -66,12 +66,21 @@ extension UnpackedCommand {
   /// Whether it gives its second key the value of its first, without looking into it.
   var copiesValue: Bool { ["rename", "renamenx", "copy"].contains(command?.name) }
 
-  /// The pop and the push that a valid LMOVE or RPOPLPUSH consists of.
+  /// The pop and the push that a valid LMOVE or RPOPLPUSH consists of, or an attempt of its blocking form.
   var listSides: (pop: String, push: String)? {
-    if command?.name == "rpoplpush" { return ("rpop", "lpush") }
-    guard command?.name == "lmove" else { return nil }
+    guard let command else { return nil }
+    let isBlocking = command.flags.contains(.blocking)
+    if isBlocking, !hasPlainTimeout { return nil }
+    if command.name == (isBlocking ? "brpoplpush" : "rpoplpush") { return ("rpop", "lpush") }
+    guard command.name == (isBlocking ? "blmove" : "lmove") else { return nil }
     let sides = (2...3).compactMap { has("LEFT", at: $0) ? "l" : has("RIGHT", at: $0) ? "r" : nil }
     return sides.count == 2 ? (sides[0] + "pop", sides[1] + "push") : nil
+  }
+
+  /// Whether the last argument is surely a valid timeout. A shard judges any other.
+  private var hasPlainTimeout: Bool {
+    let text = String(decoding: words.last ?? [], as: UTF8.self)
+    return text.count < 10 && Double(text) != nil && text.allSatisfy { $0.isNumber || $0 == "." }
   }
 
   func narrowed(to key: [UInt8]) -> [UInt8]? {

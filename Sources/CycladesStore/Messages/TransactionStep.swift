@@ -72,6 +72,9 @@ enum StepError: Error, Equatable {
   static let malformed = failed(reply: malformedReply)
   static let unreachable = unanswered(.notDone(.noLeader))
 
+  /// Whether it is likely to last, so that a wait for its end must not hold up other keys.
+  var isLasting: Bool { if case .unanswered = self { true } else { self == .stalled } }
+
   /// The error that decides how a round of steps goes on.
   static func gravest<Answer: BinaryRecord>(in results: [Result<Answer, Self>]) -> Self? {
     results.compactMap(\.error).max { $0.gravity < $1.gravity }

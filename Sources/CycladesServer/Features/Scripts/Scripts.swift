@@ -93,9 +93,11 @@ final class Scripts {
     guard var destination = router.destination(of: command, arguments, for: client) else {
       return true
     }
-    // Without keys it has no shard of its own, and the first would log its arguments in vain.
-    if arguments.integer(2) == 0, client.port == .plain, hasLargeArgument(arguments),
-      cluster.table.shards.count > 1, cluster.version.has(.retainedCalls)
+    // A shard that it leaves would log its arguments in vain.
+    if client.port == .plain, hasLargeArgument(arguments), cluster.table.shards.count > 1,
+      cluster.version.has(.retainedCalls),
+      arguments.integer(2) == 0
+        || cluster.coordinator.expectsSeveralShards(ofScript: call.source.digest)
     {
       destination = .severalShards
     }

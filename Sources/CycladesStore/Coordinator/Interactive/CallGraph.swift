@@ -63,6 +63,9 @@ final class CallGraph {
   /// How many calls of this run have had no result, and how many one from the last trials.
   private(set) var (missCount, recentHitCount) = (0, 0)
 
+  /// For each program of this run, by shard, a hash of the keys of its calls without a result.
+  private var missedKeys: [[Int: UInt64]] = [[:]]
+
   private static let nodeBytes = 512
 
   /// - Parameter retainsCalls: whether shards keep large writes, so that they are sent once.
@@ -74,7 +77,15 @@ final class CallGraph {
   func beginRun() {
     recent = recent.upperBound..<nodes.count
     run += 1
+    missedKeys = [[:]]
     (histories, ordinal, missCount, recentHitCount) = ([:], 0, 0, 0)
+  }
+
+  func endProgram() { missedKeys.append([:]) }
+
+  /// Equal for the programs of this run that have asked some shards for the same keys; 0 if for none.
+  func missedKeys(of program: Int, in shards: [Int]) -> UInt64 {
+    program < missedKeys.count ? shards.reduce(0) { $0 &+ (missedKeys[program][$1] ?? 0) } : 0
   }
 
   private func identity(_ call: Call, _ shard: Int, _ access: Access) -> Identity {
@@ -120,6 +131,9 @@ final class CallGraph {
     let result = nodes[index].result
     if result == nil {
       missCount += 1
+      missedKeys[missedKeys.count - 1][shard, default: 0] &+= access.keys.reduce(1) {
+        $0 &+ Footprint.hash($1.rawSpan)
+      }
     } else if recent.contains(index), !exchange(&nodes[index].wasHit, with: true) {
       recentHitCount += 1
     }

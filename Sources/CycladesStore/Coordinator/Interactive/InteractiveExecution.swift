@@ -34,12 +34,18 @@ final class InteractiveExecution {
   init(_ transaction: Transaction, _ plan: TransactionPlan, _ host: any TransactionHost) {
     self.transaction = transaction
     sessionSlot = plan.sessionSlot
-    let home = transaction.program.session == nil ? plan.uses.first?.shard : nil
-    attempt = OpenAttempt(transaction, home: home ?? host.table.shard(of: sessionSlot), host)
+    attempt = OpenAttempt(transaction, home: Self.home(of: transaction, plan, host.table), host)
     graph = CallGraph(retainsCalls: host.version.has(.retainedCalls))
     copies = KeyCopies(attempt)
     deadline = host.now + transaction.coordinator.timeout / (transaction.group == nil ? 1 : 2)
     scheduleRenewal()
+  }
+
+  private static func home(of transaction: Transaction, _ plan: TransactionPlan, _ table: SlotTable)
+    -> Int
+  {
+    (transaction.program.session == nil ? plan.uses.first?.shard : nil)
+      ?? table.shard(of: plan.sessionSlot)
   }
 
   /// Runs the program, and takes the step that it needs next.
@@ -99,7 +105,9 @@ final class InteractiveExecution {
   private func prepare(_ trials: [Int: [Call]]) {
     guard let host = coordinator.host else { return }
     let shards = trials.keys.sorted()
-    guard shards.allSatisfy(host.isReachable) else { return retry(after: .unreachable) }
+    guard shards.allSatisfy(host.isReachable) else {
+      return retry(after: .unreachable, in: shards.filter { !host.isReachable($0) })
+    }
     attempt.prepare(shards.map { ($0, step(trials[$0]!, in: $0)) }) { [self] results in
       var left = trials
       for case (let shard, .success(let vote)) in zip(shards, results) {
@@ -112,7 +120,8 @@ final class InteractiveExecution {
       switch StepError.gravest(in: results) {
       case nil: copies.extend(then: advance)
       case .waiting: prepareWhenUnlocked(left)
-      case let error?: retry(after: error)
+      case let error?:
+        retry(after: error, in: zip(shards, results).filter { $1.error == error }.map(\.0))
       }
     }
   }
@@ -146,6 +155,10 @@ final class InteractiveExecution {
   private func decide(_ reply: [UInt8], isRejected: Bool) {
     // A numbered transaction may have been executed before, which only its home knows.
     if isRejected, program.session == nil { return fail(reply) }
+    if program.hasScripts, program.byteCount > coordinator.largeArgumentBytes {
+      coordinator.predictions.note(
+        shardCount: attempt.lastSlots.count, ofLarge: program, coordinator.list)
+    }
     let writes = isRejected ? [] : graph.writes(followedBy: clock.commitCalls)
     let conclusion = Conclusion(
       writes: writes,
@@ -161,19 +174,29 @@ final class InteractiveExecution {
       Decide(
         attempt: attempt.header, session: session, validUntil: attempt.validUntil,
         conclusion: conclusion),
-      reply: { _ in reply }, refused: retry)
+      reply: { _ in reply }, refused: { [self] in retry(after: $0) })
   }
 
   private func fail(_ reply: [UInt8]) {
     if transaction.group == nil { return attempt.abort(.rejected(reply)) }
     attempt.release()
-    transaction.dissolveGroup(forGood: true)
+    transaction.dissolveGroup()
   }
 
-  private func retry(after error: StepError) {
-    guard case .failed(let reply) = error else {
-      return attempt.retry(after: error) { [graph] in graph.lockNeeds }
+  /// - Parameter shards: those in which the last trials have met the error.
+  private func retry(after error: StepError, in shards: [Int] = []) {
+    if case .failed(let reply) = error {
+      return decide(Share(form: program.form).failure(reply), isRejected: true)
     }
-    decide(Share(form: program.form).failure(reply), isRejected: true)
+    if error.isLasting {
+      let all = [transaction] + (transaction.group?.members ?? [])
+      for (index, one) in all.enumerated() {
+        let home = one.makePlan().map { Self.home(of: one, $0, attempt.table) }
+        one.obstacle = graph.missedKeys(of: index, in: shards)
+        if error != .stalled, home.map(shards.contains) == true { one.obstacle &+= 1 }
+        if shards.isEmpty { one.obstacle = one.retries.ticket.id.digest }
+      }
+    }
+    attempt.retry(after: error) { [graph] in graph.lockNeeds }
   }
 }

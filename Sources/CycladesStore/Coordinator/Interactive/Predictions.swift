@@ -8,6 +8,9 @@ final class Predictions {
   /// For how many more runs a program is expected to be interactive.
   private var programs: [UInt64: Int] = [:]
 
+  /// The digests of scripts with large arguments that have used several shards.
+  private(set) var spanningScripts: Set<UInt64> = []
+
   private static let countMax = 4096
   private static let replyBytesMax = 256
   private static let runsMax = 64
@@ -55,6 +58,17 @@ final class Predictions {
     }
     programs[hash] = left > 1 ? left - 1 : Self.runsMax
     return left > 1
+  }
+
+  func note(shardCount: Int, ofLarge program: TransactionProgram, _ list: ArgumentList) {
+    // A call by name or by digest has its source in the context.
+    guard program.form == .command,
+      let source = UnpackedCommand(program.context, list)?.words.dropFirst(2).first
+        ?? UnpackedCommand(program.commands[0], list)?.words.first
+    else { return }
+    if spanningScripts.count >= Self.countMax { spanningScripts = [] }
+    let digest = StoredScripts.digest(of: source.rawSpan)
+    if shardCount > 1 { spanningScripts.insert(digest) } else { spanningScripts.remove(digest) }
   }
 
   func noteServedByLoans(_ program: TransactionProgram, _ list: ArgumentList) {

@@ -69,6 +69,7 @@ final class ProgramRun: CallRouter {
       let ending = run(program, in: scripts, bytesMax: bytesMax)
       guard case .executed(let reply) = ending else { return ending }
       replies += reply
+      graph.endProgram()
     }
     clock.end = scripts.shard.scripts.clock.lastLogged
     return isGuessing ? .incomplete : .executed(replies)

@@ -43,6 +43,8 @@ final class LockQueue {
 
   /// Bounds the memory, and the time of a pass. Further waiters ask again.
   private static let countMax = 2048
+  /// A longer queue is updated once for all requests of a reactor's iteration, by ``takeGrants()``.
+  private static let shortCountMax = 16
   /// A waiter that has not been renewed for so many ticks is dropped.
   private static let leaseTicks = 3
 
@@ -55,7 +57,8 @@ final class LockQueue {
     if request.action == .join, waiters.count < Self.countMax { insert(Waiter(request)) }
     guard let waiter = byTicket[request.ticket.id] else { return LockReply() }
     waiter.idleTicks = 0
-    update()
+    if waiters.count <= Self.shortCountMax { update() }
+    if waiter.position == .absent { waiter.position = .behind }
     return LockReply(
       position: waiter.position, isContended: waiter.position != .granted && hasRivals(waiter))
   }

@@ -23,11 +23,13 @@ final class Workspaces {
   /// Staged values that wait to be freed, a part at a time.
   private var discarded: [StoreShard] = []
 
-  private var staged: some Sequence<StoreShard> { all.values.lazy.flatMap(\.staged.values) }
+  var usedBytes: Int { all.isEmpty ? 0 : sum { $0.usedBytes } }
 
-  var usedBytes: Int { all.isEmpty ? 0 : staged.reduce(0) { $0 + $1.usedBytes } }
+  var digest: UInt64 { all.isEmpty ? 0 : sum { $0.digest } }
 
-  var digest: UInt64 { all.isEmpty ? 0 : staged.reduce(0) { $0 &+ $1.digest } }
+  private func sum<Number: FixedWidthInteger>(_ part: (StoreShard) -> Number) -> Number {
+    all.values.reduce(0) { $1.staged.values.reduce($0) { $0 &+ part($1) } }
+  }
 
   /// Changes a workspace, which is created if need be, and counts a step.
   func update(_ id: TransactionID, _ change: (inout Workspace) -> Void = { _ in }) {

@@ -52,6 +52,40 @@ final class ContentionTests {
     #expect(together <= alone / 2)
   }
 
+  @Test(
+    "workers that move jobs with plain commands share log entries",
+    arguments: ["RPOPLPUSH a b", "BLMOVE a {b}# LEFT RIGHT 0", "BRPOPLPUSH a b 2.5"])
+  func movingWorkers(command: String) {
+    let workers = (0..<60).map { cluster.client(of: $0 % 3) }
+    workers[0].call("RPUSH a \(numbers(120))")
+    var jobs: [String] = []
+    let alone = entries { for _ in workers { jobs.append(workers[0].call(command)) } }
+    let together = entries {
+      for (index, worker) in workers.enumerated() {
+        worker.write([command.replacing("#", with: "\(index)")])
+      }
+      jobs += workers.map { $0.awaitReplies() }
+    }
+    #expect(jobs.compactMap { Int($0) }.sorted() == Array(0..<120))
+    #expect(together <= alone / 3)
+  }
+
+  @Test("moves of a group fail or find nothing each on its own")
+  func mixedMoves() {
+    let clients = (0..<7).map { _ in cluster.client(of: 0) }
+    clients[0].call("RPUSH a 1 2 3 4; SET c text")
+    let commands = ["b 0", "b 0", "c 0", "b -1", "b 0", "d 0", "b 0"]
+    for (client, rest) in zip(clients, commands) {
+      client.write(["BRPOPLPUSH a \(rest)"])
+      cluster.run(for: .microseconds(100))
+    }
+    cluster.run(for: .milliseconds(500))
+    cluster.client(of: 1).call("RPUSH a 5")
+    let replies = clients.map { $0.awaitReplies().prefix(4) }
+    #expect(replies.sorted() == ["-ERR", "-WRO", "1", "2", "3", "4", "5"])
+    #expect(clients[0].call("LLEN a; LLEN b; LLEN d") == ":0 :4 :1")
+  }
+
   @Test("a waiting script that fails or runs long affects no other")
   func mixedGroup() {
     let clients = (0..<8).map { _ in cluster.client(of: 0) }
@@ -65,6 +99,22 @@ final class ContentionTests {
       #expect(replies.allSatisfy { $0 == ":1" })
     }
     #expect(clients[0].call("MGET a b") == "14 14")
+  }
+
+  @Test("each call runs once although a part of its group needs a dead node's lock")
+  func stalledGroup() {
+    let script = #"EVAL "redis.call('INCR', ARGV[1]) return redis.call('INCR', ARGV[2]) > 0" 0 "#
+    let clients = (0..<40).map { _ in cluster.client(of: 0) }
+    #expect(clients[0].call(script + "a c") == ":1")
+    cluster.run(for: .milliseconds(500))
+    cluster.client(of: 2).write(["RENAME a b"])
+    #expect(cluster.run { cluster.stores[0]!.openTransactionCount > 0 })
+    cluster.kill(2)
+    for (index, client) in clients.enumerated() {
+      client.write([script + (index % 2 == 0 ? "a c" : "d c")])
+    }
+    for client in clients { #expect(client.awaitReplies() == ":1") }
+    #expect(clients[0].call("MGET c d") == "41 20")
   }
 
   @Test("the waiters of a dead node hold up no others")
