@@ -15,7 +15,9 @@ struct CrowdCheck {
 
   mutating func nextCall(declaring count: Int) -> [String] {
     possibleCount += 1
-    return ["EVAL", Self.script, "\(count)"] + [Self.key, "{b}count"].prefix(count)
+    // Different scripts meet only at their keys.
+    return ["EVAL", Self.script + " --\(possibleCount % 3)", "\(count)"]
+      + [Self.key, "{b}count"].prefix(count)
   }
 
   /// Returns what is wrong with a result, if anything.

@@ -19,6 +19,8 @@ final class Transaction {
   /// The shards that may have a lock or a claim of this transaction.
   var visited: Set<Int> = []
   var refusedDecisionCount = 0
+  /// The keys that its calls were to write in the shards where they have met a lock.
+  var contendedKeys: [UInt64] = []
   /// A hash of its keys that have met a stalled lock or a silent shard, or 0. Only transactions with the
   /// same obstacle stay in one group.
   var obstacle: UInt64 = 0
@@ -30,8 +32,8 @@ final class Transaction {
   private var isInteractive = false
   private var mayGroup = true
   private var spansShards = false
-  /// The signature under which others can join it.
-  private var openSignature: UInt64?
+  /// The signatures under which others can join it.
+  private var openSignatures: [UInt64] = []
 
   init(
     _ program: TransactionProgram, _ retries: Retries,
@@ -56,7 +58,7 @@ final class Transaction {
     if joinGroup() { return }
     var uses = spansShards || isInteractive ? plan.uses : []
     // The calls of a script may all use keys that they do not declare.
-    if isInteractive, let signature {
+    if isInteractive, isGroupable, let signature = scriptSignature {
       retries.hotKeyCandidates.append(signature)
       if uses.isEmpty || coordinator.hotKeys.containsAny(of: [signature]) {
         uses.append((signature, plan.home, true))
@@ -181,27 +183,24 @@ final class Transaction {
     Predictions.hash(program, coordinator.list, ignoresKey: true)
   }
 
-  /// Equal for transactions that may share a group. A group locks all its keys, so it is only for those
-  /// that would lock each other out anyway.
-  private var signature: UInt64? {
-    guard mayGroup, mayUseCalls, retries.hasQueues,
-      TransactionGroup.admits(program, coordinator.list)
-    else {
-      return nil
-    }
-    // Each worker of a queue may move its jobs to a list of its own.
-    let isMove = program.form == .command && !program.hasScripts
-    let hash =
-      isInteractive
-      ? scriptSignature
-      : spansShards ? retries.hotKeyCandidates.prefix(isMove ? 1 : .max).reduce(0, &+) : nil
-    return hash.map { $0 ^ obstacle }
+  private var isGroupable: Bool {
+    mayGroup && (isInteractive || spansShards) && mayUseCalls && retries.hasQueues
+      && TransactionGroup.admits(program, coordinator.list)
+  }
+
+  /// Transactions that have one in common may share a group: a key, or an interactive script. A group
+  /// locks all its keys, so it is only for those that would lock each other out anyway.
+  private var signatures: [UInt64] {
+    guard isGroupable else { return [] }
+    let script = isInteractive ? [scriptSignature].compactMap { $0 } : []
+    return (script + contendedKeys + retries.hotKeyCandidates).map { $0 ^ obstacle }
   }
 
   /// Leaves its further attempts to a waiting transaction, if there is one with room.
   func joinGroup() -> Bool {
-    guard !coordinator.groupLeaders.isEmpty, group == nil, let signature,
-      let leader = coordinator.groupLeaders[signature], retries.mayFollow(leader.retries)
+    guard !coordinator.groupLeaders.isEmpty, group == nil,
+      let leader = signatures.compactMap({ coordinator.groupLeaders[$0] }).first,
+      retries.mayFollow(leader.retries)
     else { return false }
     leader.add(self)
     endTurn()
@@ -212,18 +211,16 @@ final class Transaction {
   /// Lets others join until its next attempt.
   func openGroup() {
     closeGroup()
-    guard group?.members.count ?? 0 < TransactionGroup.countMax, let signature else {
-      return
-    }
-    coordinator.groupLeaders[signature] = self
-    openSignature = signature
+    guard group?.members.count ?? 0 < TransactionGroup.countMax else { return }
+    openSignatures = signatures
+    for signature in openSignatures { coordinator.groupLeaders[signature] = self }
   }
 
   private func closeGroup() {
-    guard let signature = openSignature.take(),
-      coordinator.groupLeaders[signature] === self
-    else { return }
-    coordinator.groupLeaders[signature] = nil
+    for signature in exchange(&openSignatures, with: [])
+    where coordinator.groupLeaders[signature] === self {
+      coordinator.groupLeaders[signature] = nil
+    }
   }
 
   /// Forms a group for each obstacle, which makes its next attempt.

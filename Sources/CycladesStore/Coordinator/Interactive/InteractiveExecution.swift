@@ -188,6 +188,9 @@ final class InteractiveExecution {
     if case .failed(let reply) = error {
       return decide(Share(form: program.form).failure(reply), isRejected: true)
     }
+    let needs = graph.lockNeeds
+    transaction.contendedKeys = Array(
+      shards.flatMap { needs[$0]?.footprint.writes ?? [] }.prefix(HotKeys.keysMax))
     if error.isLasting {
       let all = [transaction] + (transaction.group?.members ?? [])
       for (index, one) in all.enumerated() {
@@ -197,6 +200,6 @@ final class InteractiveExecution {
         if shards.isEmpty { one.obstacle = one.retries.ticket.id.digest }
       }
     }
-    attempt.retry(after: error) { [graph] in graph.lockNeeds }
+    attempt.retry(after: error) { needs }
   }
 }

@@ -36,15 +36,20 @@ final class ContentionTests {
     (0..<count).map(String.init).joined(separator: " ")
   }
 
-  @Test("workers on one queue share log entries", arguments: ["2 a b", "0", "1 worker#"])
-  func workers(declared: String) {
+  @Test(
+    "workers on one queue share log entries",
+    arguments: [
+      "'job' .. id)\" 2 a b", "'job' .. id)\" 0", "'job' .. id)\" 1 worker#", "'job#.' .. id)\" 0",
+      "KEYS[3])\" 3 a b job#",
+    ])
+  func workers(ending: String) {
     func takeJob(_ worker: Int) -> String {
-      #"EVAL "return redis.call('INCR', 'job' .. redis.call('RPOPLPUSH', 'a', 'b'))" "#
-        + declared.replacing("#", with: "\(worker)")
+      #"EVAL "local id = redis.call('RPOPLPUSH', 'a', 'b') return redis.call('INCR', "#
+        + ending.replacing("#", with: "\(worker)")
     }
     let workers = (0..<60).map { cluster.client(of: $0 % 3) }
     workers[0].call("RPUSH a \(numbers(120))")
-    let alone = entries { for _ in workers { #expect(workers[0].call(takeJob(0)) == ":1") } }
+    let alone = entries { for job in 100..<160 { #expect(workers[0].call(takeJob(job)) == ":1") } }
     let together = entries {
       for (index, worker) in workers.enumerated() { worker.write([takeJob(index)]) }
       for worker in workers { #expect(worker.awaitReplies() == ":1") }
