@@ -418,6 +418,8 @@ extension ReplicaHost: TurnObserver {
       if !isBatching { batching.noteDispatch(at: now) }
       if !hasNewWork { break }
     }
+    // The rest of a chain of local reads would wait for the next tick.
+    if hasNewWork, refused.isEmpty { scheduleIteration() }
     storage.flush()
     if batching.shouldPoll(at: now) { reactor.poll(nanoseconds: AdaptiveBatching.pollTime) }
   }

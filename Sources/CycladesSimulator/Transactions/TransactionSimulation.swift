@@ -84,6 +84,8 @@ package final class TransactionSimulation {
   private let bug: TransactionBug?
   private let version: ClusterVersion
   private let hasHotKeys: Bool
+  /// Whether all coordinators pause together, so that recovery finds several open decisions.
+  private let pausesAll: Bool
   private var crowd: CrowdCheck?
   /// Of a thousand requests.
   private let blindRate: UInt64
@@ -139,13 +141,13 @@ package final class TransactionSimulation {
     hasHotKeys = seed % 4 == 0
     if seed % 16 == 9, Script.isSupported { crowd = CrowdCheck() }
     blindRate = seed % 8 != 5 ? 0 : seed % 32 == 5 ? 1000 : 700
+    pausesAll = seed % 32 == 13
     hasAllKinds = seed % 4 == 2 && Script.isSupported
     model = makeShard(isAlone: true)
     shards = (0..<2 + random.index(below: 5)).map { _ in ([makeShard(), makeShard()], 0) }
     pipelineRate = [0, 250, 750][random.index(below: 3)]
     faultRate = [0, 5, 20][random.index(below: 3)]
-    // Their order is at stake only if several commits in a row are lost.
-    if seed % 32 == 13 { faultRate = 150 }
+    if pausesAll { faultRate = 100 }
   }
 
   private func makeShard(isAlone: Bool = false) -> StoreShard {
@@ -367,18 +369,29 @@ package final class TransactionSimulation {
   ) {
     if node.isDead { return }
     let fault = random.index(below: 1000) < faultRate ? random.index(below: 4) : nil
-    let (isLost, isUnanswered, request) = (fault == 0, fault == 1, node.request)
+    let isLost = fault == 0
+    let request = node.request
     let arrival = max(node.arrivals[shard] ?? 0, microseconds + random.uniform(50...2000))
     node.arrivals[shard] = arrival
     schedule(at: arrival) { [unowned self] in
+      let replica = shards[shard].replicas[1]
+      let decisionCount = replica.decisionCount
       let reply = isLost ? [] : deliver(step, to: shard, isWrite: isWrite, of: request)
       announceGrants(of: shard)
+      // A crowd has few decisions, and all its calls depend on their replies.
+      let isUnanswered =
+        fault == 1
+        || request?.kind == .crowd && replica.decisionCount > decisionCount
+          && random.index(below: 100) < faultRate
       node.schedule(after: .microseconds(random.index(below: 1000))) {
         isLost || isUnanswered
           ? done(isWrite ? .unknown : .notDone(.noLeader), []) : done(.done, reply)
       }
     }
-    if fault == 2 { node.pausedUntil = microseconds + random.uniform(100_000...3_000_000) }
+    if fault == 2 {
+      let end = microseconds + random.uniform(100_000...3_000_000)
+      for one in pausesAll ? nodes.dropFirst() : [node] { one.pausedUntil = end }
+    }
     guard fault == 3, request != nil else { return }
     node.isDead = true
     schedule(at: microseconds) { [unowned self] in

@@ -66,6 +66,8 @@ final class CallGraph {
   /// For each program of this run, by shard, a hash of the keys of its calls without a result.
   private var missedKeys: [[Int: UInt64]] = [[:]]
 
+  var callCount: Int { nodes.count }
+
   private static let nodeBytes = 512
 
   /// - Parameter retainsCalls: whether shards keep large writes, so that they are sent once.

@@ -36,7 +36,7 @@ final class InteractiveExecution {
     sessionSlot = plan.sessionSlot
     attempt = OpenAttempt(transaction, home: Self.home(of: transaction, plan, host.table), host)
     graph = CallGraph(retainsCalls: host.version.has(.retainedCalls))
-    copies = KeyCopies(attempt)
+    copies = KeyCopies(attempt, graph)
     deadline = host.now + transaction.coordinator.timeout / (transaction.group == nil ? 1 : 2)
     scheduleRenewal()
   }

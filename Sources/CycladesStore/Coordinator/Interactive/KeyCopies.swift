@@ -9,14 +9,19 @@ internal import CycladesTransport
 ///
 /// A script that keeps finding new keys is suspended at each, while that is read without a lock. Such a
 /// copy lasts for one run. Each run may read twice as many, so the script's runs add up to linear time.
+/// Reads take a round trip each, so they stop growing where plain guesses prove good enough.
 final class KeyCopies {
   private let attempt: OpenAttempt
+  private let graph: CallGraph
   private var coroutine: Coroutine?
   /// The key for which the script is suspended.
   private var awaited: [UInt8]?
   /// The keys that this run has asked for, whether each was small enough, and how many it may ask for.
   private var readAhead: [[UInt8]: Bool] = [:]
   private var readAheadMax = 0
+  /// How many calls had no result up to the last read of this run, and of the run before.
+  private var informedCount = 0
+  private var lastInformedCount = 0
   private var scratch: StoreShard?
   private var complete: Set<[UInt8]> = []
   /// The next request for each key that is being copied. They take turns.
@@ -29,12 +34,22 @@ final class KeyCopies {
 
   private static let missesMin = 4
   private static let readAheadMin = 8
+  /// Running so many calls again costs more than a read.
+  private static let callsPerRead = 256
   /// For each coordinator, because each takes a thread.
   private static let suspendedMax = 8
   private static let smallBytesMax: UInt32 = 32 << 10
   private static let bytesMax = 64 << 20
 
-  init(_ attempt: OpenAttempt) { self.attempt = attempt }
+  init(_ attempt: OpenAttempt, _ graph: CallGraph) {
+    self.attempt = attempt
+    self.graph = graph
+  }
+
+  /// Whether many calls that the run before made after its last read have proved right.
+  private var guessesSuffice: Bool {
+    graph.recentHitCount > 2 * lastInformedCount + Self.readAheadMin
+  }
 
   func noteMiss(_ request: UnpackedCommand) {
     let keys = request.keys
@@ -45,6 +60,7 @@ final class KeyCopies {
       && missCounts[key, default: 0] < Self.missesMin
     {
       awaited = key
+      informedCount = graph.missCount
       coroutine.yield()
     }
   }
@@ -59,7 +75,10 @@ final class KeyCopies {
       && coordinator.lookaheads.count < Self.suspendedMax
       && coordinator.plantedBug != .noLookahead
     if readsAhead, scratch == nil { scratch = makeScratch() }
-    readAheadMax = Self.readAheadMin + 2 * readAhead.count
+    readAheadMax =
+      Self.readAheadMin
+      + (guessesSuffice ? graph.callCount / Self.callsPerRead : 2 * readAhead.count)
+    lastInformedCount = exchange(&informedCount, with: 0)
     readAhead = [:]
     missed = []
     budget = WorkBudget()

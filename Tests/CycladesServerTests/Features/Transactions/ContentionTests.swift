@@ -162,6 +162,18 @@ final class ContentionTests {
     #expect(client.call("DBSIZE") == ":0")
   }
 
+  @Test("a sole node reads ahead without waiting for its ticks")
+  func localChain() throws {
+    let sole = try VirtualCluster(count: 1) { $0.shards = 4 }
+    defer { sole.stop() }
+    let client = sole.client(of: 0)
+    client.call("MSET " + (1...300).map { "k\($0) k\($0 + 1)" }.joined(separator: " "))
+    client.write([#"EVAL "local at = 'k1' while at do at = redis.pcall('GETDEL', at) end" 0"#])
+    sole.run(for: .milliseconds(500))
+    #expect(sole.stores[0]!.openTransactionCount == 0)
+    #expect(sole.client(of: 0).call("DBSIZE") == ":0")
+  }
+
   @Test(
     "MSETs of the same keys through all nodes take no more entries than those of different keys")
   func blindWrites() {
