@@ -164,7 +164,7 @@ final class ContentionTests {
 
   @Test("a sole node reads ahead without waiting for its ticks")
   func localChain() throws {
-    let sole = try VirtualCluster(count: 1) { $0.shards = 4 }
+    let sole = try VirtualCluster(nodes: 1) { $0.shards = 4 }
     defer { sole.stop() }
     let client = sole.client(of: 0)
     client.call("MSET " + (1...300).map { "k\($0) k\($0 + 1)" }.joined(separator: " "))
