@@ -8,17 +8,24 @@ import Testing
 private final class IdleDriver: Endpoint {
   private let reactor: Reactor
   private let job: UInt64
+  private let session: UInt64
   private let isAlive: Bool
+  private var connection: ConnectionID?
   private(set) var isClosed = false
   /// Its job is the one that runs.
   var accepted: () -> Void = {}
   var finished: () -> Void = {}
+  var queued: () -> Void = {}
+  var refused: () -> Void = {}
 
-  init(_ reactor: Reactor, _ node: SocketAddress, job: UInt64, isAlive: Bool) throws {
+  init(
+    _ reactor: Reactor, _ node: SocketAddress, job: UInt64, session: UInt64? = nil, isAlive: Bool
+  ) throws {
     self.reactor = reactor
     self.job = job
+    self.session = session ?? job
     self.isAlive = isAlive
-    _ = reactor.connect(
+    connection = reactor.connect(
       to: node, mode: .frames(maximumSize: Frame.maximumSize), endpoint: self)
   }
 
@@ -30,7 +37,7 @@ private final class IdleDriver: Endpoint {
     var frame = Frame(.submit, job: job)
     frame.payload =
       Submission(
-        build: 1, spec: order, driver: DriverAddress(address: .loopback(port: 1), session: job),
+        build: 1, spec: order, driver: DriverAddress(address: .loopback(port: 1), session: session),
         token: 1
       ).payload
     reactor.send(connection, frame)
@@ -46,7 +53,11 @@ private final class IdleDriver: Endpoint {
   func received(_ connection: ConnectionID, frame bytes: Bytes) {
     if Frame.kind(of: bytes) == .accepted { accepted() }
     if Frame.kind(of: bytes) == .finished { finished() }
+    if Frame.kind(of: bytes) == .progress { queued() }
+    if Frame.kind(of: bytes) == .refused { refused() }
   }
+
+  func close() { if let open = connection.take() { reactor.close(open, flush: false) } }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) { isClosed = true }
 }
@@ -99,6 +110,40 @@ struct ClusterHostTests {
       next?.accepted = {}
       #expect(isPassedOver && isKept)
     }
+  }
+
+  @Test(
+    "a job that is submitted twice is refused only if its first driver is alive",
+    arguments: [false, true])
+  func secondDriver(isFirstAlive: Bool) async throws {
+    let ledger = Ledger()
+    let answer: FrameKind? = try await blocking {
+      let reactor = try Reactor(ReactorConfiguration(), logger: quiet)
+      let node = NodeHost(
+        on: reactor, jobs: .builtin, build: 1, jobLog: ledger, diesAtDecision: nil)
+      let address = try node.listen(on: .loopback())
+      node.learn(nodes: [address], isLeaderKnown: true, isLeading: true)
+      let first = try IdleDriver(reactor, address, job: 1, isAlive: isFirstAlive)
+      var second: IdleDriver?
+      var answer: FrameKind?
+      func end(_ kind: FrameKind) {
+        answer = answer ?? kind
+        node.close()
+        reactor.stop()
+      }
+      first.accepted = {
+        second = try? IdleDriver(reactor, address, job: 1, session: 2, isAlive: true)
+        // The connection of a dead driver outlasts the second submission.
+        second?.queued = { if !isFirstAlive { first.close() } }
+        second?.accepted = { end(.accepted) }
+        second?.refused = { end(.refused) }
+      }
+      try reactor.run()
+      first.accepted = {}
+      second = nil
+      return answer
+    }
+    #expect(answer == (isFirstAlive ? .refused : .accepted))
   }
 
   @Test("a job that is cancelled during a failover does not start over")

@@ -53,12 +53,12 @@ private struct LateOverrun: CombiningJob {
   func map(_ line: RawSpan, into output: inout Emitter<ByteString, Int>) {
     if line.byteCount == 4 {
       close(unsafe open("\(folder)/late-\(getpid())", O_CREAT | O_WRONLY, 0o600))
-      usleep(1_000_000)
+      while Files.status("\(folder)/go") == nil { usleep(10_000) }
     }
     output.emit(line, line.byteCount == 3 ? line.copied()[3].nonzeroBitCount : 1)
   }
 
-  /// Two maps that are late, and one that traps.
+  /// Two maps that wait for the file `go`, and one that traps.
   static func job(in folder: String) -> JobConfiguration {
     var job = JobConfiguration(
       job: name, inputs: ["\(folder)/text"], output: "\(folder)/out")
@@ -274,7 +274,14 @@ struct CustomJobTests {
       var status: Int32 = 0
       kill(driver, SIGKILL)
       unsafe waitpid(driver, &status, 0)
-      let summary = try await run(LateOverrun.job(in: folder.path), on: cluster.address)
+      let (job, address, go) = (
+        LateOverrun.job(in: folder.path), cluster.address, folder.file("go")
+      )
+      let summary = try await blocking {
+        try MapReduce.run(job, jobs: customJobs, cluster: address, logger: quiet) {
+          if $0.jobsAhead == 0 { close(unsafe open(go, O_CREAT | O_WRONLY, 0o600)) }
+        }
+      }
       #expect(summary.badRecords == 1 && summary.workersLost == 1)
     }
   }

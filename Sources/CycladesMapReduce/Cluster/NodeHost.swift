@@ -29,6 +29,8 @@ final class NodeHost: Endpoint {
   /// The drivers of the jobs that have not started, in order.
   private var queue: [ConnectionID] = []
   private var running: [RunningJob] = []
+  /// The queued drivers whose job already had another driver, with the time of their submission.
+  private var duplicates: [ConnectionID: Instant] = [:]
   /// When each job that workers still hold was first found not to be running.
   private var suspendedSince: [UInt64: Instant] = [:]
   /// Whether `close()` was called.
@@ -37,6 +39,8 @@ final class NodeHost: Endpoint {
   /// How long workers keep the results of a suspended job while others run.
   private static let suspensionTimeout = Duration.seconds(10)
   private static let heartbeatInterval = Duration.milliseconds(500)
+  /// A driver that is heard this long after a duplicate's submission is not dead.
+  private static let duplicateGrace = Duration.milliseconds(500)
   /// The timeout for a running job's driver, in ticks of 100 ms. A driver that is suspended or
   /// stuck on its disk must not keep the workers from queued jobs.
   var driverTimeoutTicks = 150
@@ -91,6 +95,7 @@ final class NodeHost: Endpoint {
     workers = [:]
     drivers = [:]
     queue = []
+    duplicates = [:]
   }
 
   private func redirect(_ connection: ConnectionID) {
@@ -171,9 +176,9 @@ final class NodeHost: Endpoint {
       }
     case .cancelJob:
       let job = frame.job
-      let waiting = queue.first { drivers[$0]?.spec.id == job }
-      if let waiting { finish(waiting, .failure(JobCancellation.error)) }
-      let wasWaiting = waiting != nil
+      let waiting = queue.filter { drivers[$0]?.spec.id == job }
+      for driver in waiting { finish(driver, .failure(JobCancellation.error)) }
+      let wasWaiting = !waiting.isEmpty
       ask(
         { try await MapReduce.cancel(job, in: $0) || wasWaiting ? [1] : [0] }, .cancelled,
         connection, stopping: job
@@ -253,13 +258,9 @@ final class NodeHost: Endpoint {
     }
     submission.driver.address = resolvingWildcard(submission.driver.address, connection)
     for (other, known) in drivers where known.spec.id == submission.spec.id {
-      if known.driver.session != submission.driver.session {
-        let name = submission.spec.setup.name
-        return refuse(
-          connection,
-          MapReduceError(
-            .ledger,
-            "an identical '\(name)' job is already running or queued; wait for it or cancel it"))
+      guard known.driver.session == submission.driver.session else {
+        duplicates[connection] = reactor.now
+        continue
       }
       // The same driver has reconnected.
       forget(other)
@@ -268,6 +269,25 @@ final class NodeHost: Endpoint {
     drivers[connection] = submission
     queue.append(connection)
     startNext()
+  }
+
+  /// Refuses the later submissions of a job whose driver has just been heard.
+  ///
+  /// They wait until then, because an open connection does not prove that a driver is alive: the
+  /// kernel closes the sockets of an io_uring some time after its process has exited.
+  private func refuseDuplicates(of driver: ConnectionID) {
+    guard !duplicates.isEmpty, let spec = drivers[driver]?.spec else { return }
+    for other in queue[(queue.firstIndex(of: driver).map { $0 + 1 } ?? 0)...]
+    where drivers[other]?.spec.id == spec.id {
+      guard let since = duplicates[other], reactor.now - since > NodeHost.duplicateGrace else {
+        continue
+      }
+      let message =
+        "an identical '\(spec.setup.name)' job is already running or queued; wait for it or "
+        + "cancel it"
+      refuse(other, MapReduceError(.ledger, message))
+      forget(other)
+    }
   }
 
   /// Replaces a wildcard host with the connection's peer address.
@@ -279,6 +299,7 @@ final class NodeHost: Endpoint {
   }
 
   private func takeFromDriver(_ frame: Frame, _ connection: ConnectionID) throws {
+    refuseDuplicates(of: connection)
     if let job = running.first(where: { $0.driver == connection }) {
       try job.takeFromDriver(frame)
       guard frame.kind == .ready else { return }
@@ -293,10 +314,12 @@ final class NodeHost: Endpoint {
   /// Starts queued jobs while every worker has room for another.
   private func startNext() {
     let jobsMax = workers.values.map(\.jobsMax).min() ?? 1
-    while isLeading, running.count < jobsMax, let driver = queue.first,
+    while isLeading, running.count < jobsMax,
+      let driver = queue.first(where: { !isDuplicateOfRunningJob($0) }),
       let submission = drivers[driver]
     {
-      queue.removeFirst()
+      queue.removeAll { $0 == driver }
+      duplicates[driver] = nil
       let counters = (try? jobs.code(submission.spec.setup.name).counters) ?? []
       let job = RunningJob(submission, driver: driver, counters: counters, on: reactor) {
         [weak self] in self?.ended(driver, $0)
@@ -310,9 +333,14 @@ final class NodeHost: Endpoint {
     }
   }
 
+  private func isDuplicateOfRunningJob(_ driver: ConnectionID) -> Bool {
+    running.contains { $0.driver != driver && $0.id == drivers[driver]?.spec.id }
+  }
+
   /// Forgets a driver. If its job is unfinished, it is suspended until it is resubmitted.
   private func forget(_ driver: ConnectionID) {
     drivers[driver] = nil
+    duplicates[driver] = nil
     queue.removeAll { $0 == driver }
     if let index = running.firstIndex(where: { $0.driver == driver }) {
       running.remove(at: index).close()
@@ -339,7 +367,7 @@ final class NodeHost: Endpoint {
         $0.payload = error.payload
       }
     }
-    dismiss(job)
+    if !isDuplicateOfRunningJob(driver) { dismiss(job) }
     forget(driver)
   }
 
