@@ -2,6 +2,8 @@
 
 import json
 import shutil
+import signal
+import time
 import unittest
 
 from bank import connect
@@ -79,6 +81,15 @@ class FailuresTest(NodeTest):
         newcomer = self.join(4, nodes[0])
         wait_for(lambda: "waiting to be added" in newcomer.process.log.read_text())
         self.assertIn("join of node 4: waiting for the cluster map", self.tool(newcomer, "status"))
+
+    def test_join_through_a_paused_node(self):
+        nodes = self.filled(3)
+        nodes[0].process.send_signal(signal.SIGSTOP)
+        newcomer = self.join(4, nodes[0])
+        time.sleep(4)
+        nodes[0].process.send_signal(signal.SIGCONT)
+        newcomer.text("/readyz")
+        self.expect_keys(newcomer)
 
     def test_one_survivor(self):
         nodes = self.filled(3)

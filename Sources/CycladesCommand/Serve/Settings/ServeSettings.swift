@@ -120,15 +120,18 @@ struct ServeSettings: ParsableArguments {
         "--join gets the other nodes from the cluster, so --peers may list only this node")
     }
     let password = try access.passwordFile.map(Self.password(in:))
+    let saved = try? JoinedCluster(savedIn: data)
     do {
+      // A new node has no other source, so it waits out a long command or a stall.
       let report = try await StatusReport.fetch(
-        from: try SocketAddress(parsing: join), password: password, tls: try tls.asClient())
+        from: try SocketAddress(parsing: join), password: password, tls: try tls.asClient(),
+        timeout: .seconds(saved == nil ? 30 : 2))
       try await rejectDuplicateID(id, in: report, password)
       return JoinedCluster(report, without: id)
     } catch let failure as CommandFailure {
       throw failure
     } catch {
-      guard let known = try? JoinedCluster(savedIn: data) else {
+      guard let known = saved else {
         throw CommandFailure(
           "--join: \(error). Use the client address of a running node of the cluster")
       }
