@@ -176,14 +176,14 @@ class SuiteProcess:
             self.suite, time.monotonic() - self._started, cpu_seconds, self._output.read_text(errors="replace")
         )
         state: dict[str, str] = {}
-        with_issues: set[str] = set()
+        first_issues: dict[str, str] = {}
         skip_reasons: dict[str, str] = {}
         for event in payloads(self._events, "event"):
             kind, test_id = event["kind"], event.get("testID", "")
             if kind in ("testStarted", "testEnded", "testSkipped"):
                 state[test_id] = kind
             if kind == "issueRecorded" and not event["issue"]["isKnown"]:
-                with_issues.add(test_id)
+                first_issues.setdefault(test_id, event["messages"][0]["text"].partition("\n")[0][:400])
             if kind == "testSkipped":
                 skip_reasons[test_id] = event["messages"][0]["text"].rpartition(" skipped")[2].rstrip(".")
 
@@ -192,8 +192,8 @@ class SuiteProcess:
             match state.get(test.id):
                 case "testStarted":
                     result.failures.append(f"{test} {self._ending()}")
-                case _ if test.id in with_issues:
-                    result.failures.append(f"{test} failed")
+                case _ if test.id in first_issues:
+                    result.failures.append(f"{test} failed: {first_issues[test.id]}")
                 case "testEnded":
                     result.passed += 1
                 case "testSkipped":

@@ -41,6 +41,7 @@ class RunnerTests(unittest.TestCase):
     def test_failure_is_printed_in_full(self):
         output = self.finish(self.start("passes|fails"), 1, "2 passed, 1 failed")
         self.assertIn("a planted failure", output)
+        self.assertRegex(output, r"FAILED .*RunnerRole: fails.* failed: Expectation failed")
         self.assertIn("RunnerRole.swift:", output)
 
     def test_crash_names_its_test_and_the_rest_still_runs(self):
