@@ -1,12 +1,14 @@
 """Crowds on one key of 16 shards get honest replies, leave no lock, and hold up no other keys."""
 
 import collections
+import random
 import re
 import resource
 import signal
 import socket
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from bank import connect
@@ -80,6 +82,24 @@ class ContentionTest(NodeTest):
         time.sleep(1.5)
         self.cluster[2].process.send_signal(signal.SIGCONT)
         self.assertEqual(self.settle(clients), 600)
+
+    def test_crossing_pipelines(self):
+        """The batches of three nodes share a few keys in some shards, and so wait for each other."""
+        keys = [f"counter{number}" for number in range(300)]
+
+        def work(number):
+            client, chance, replies = connect(self.cluster[number % 3]), random.Random(number), []
+            for _ in range(100):
+                pipeline, chosen = client.pipeline(transaction=False), chance.sample(keys, 12)
+                for key in chosen:
+                    pipeline.incr(key)
+                replies += zip(chosen, pipeline.execute(), strict=True)
+            return replies
+
+        with ThreadPoolExecutor(24) as pool:
+            replies = [reply for own in pool.map(work, range(24)) for reply in own]
+        totals = zip(keys, map(int, connect(self.cluster[0]).mget(keys)), strict=True)
+        self.assertEqual(sorted(replies), sorted((key, count + 1) for key, total in totals for count in range(total)))
 
     def test_logged_bytes(self):
         client = connect(self.cluster[0])

@@ -195,6 +195,11 @@ package final class TransactionSimulation {
     {
       fail("blind writes have conflicted")
     }
+    if faultRate == 0, !hasAllKinds,
+      nodes.contains(where: { $0.coordinator.counters.batchRestarts > 0 })
+    {
+      fail("a conflict has undone a batch")
+    }
     let times = timed.compactMap(\.time)
     if times != times.sorted() { fail("TIME has gone back between scripts on one key") }
     for node in nodes { node.coordinator.release() }

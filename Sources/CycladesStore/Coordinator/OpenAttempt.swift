@@ -119,8 +119,9 @@ final class OpenAttempt {
       fallthrough
     case .stalled:
       transaction.endTurn()
-      if transaction.group?.members.contains(where: { $0.obstacle != transaction.obstacle }) == true
-      {
+      if transaction.group?.members.contains(where: {
+        $0.stalledKeysHash != transaction.stalledKeysHash
+      }) == true {
         release()
         return transaction.splitGroup()
       }
@@ -145,6 +146,18 @@ final class OpenAttempt {
   func abort(_ result: TransactionResult) {
     release()
     transaction.finish(result)
+  }
+
+  /// Gives up its locks in some shards and claims those keys, in order to prepare there again.
+  ///
+  /// - Parameter done: gets false if a release may still arrive, and so undo that prepare.
+  func yield(_ shards: [Int], _ done: @escaping (Bool) -> Void) {
+    let step = Release(id: id, ticket: header.ticket, keepsClaim: true)
+    coordinator.send(shards.map { ($0, step) }) { [self] shard, _ in
+      lastSlots[shard] = nil
+    } _: {
+      done(StepError.gravest(in: $0) == nil)
+    }
   }
 
   func release(keepingClaims: Bool = false) {

@@ -9,12 +9,10 @@ final class PlannedExecution {
   private let startedAt: Instant
   /// By part.
   private var votes: [Vote]
-  /// Until when a pipeline may wait with its locks.
-  private var waitsUntil: Instant?
+  private var batchWait: BatchWait?
 
   /// Larger loans are first reported, because their shard may be the better home.
   private static let smallLoanBytes = 32 << 10
-  private static let patience = Duration.milliseconds(10)...Duration.milliseconds(200)
   /// The lock timeout of a merge whose decision is uploaded in pieces, in milliseconds.
   private static let uploadLockTimeout = 5000
   private static let claimInterval = Duration.milliseconds(250)
@@ -82,7 +80,7 @@ final class PlannedExecution {
     case _ where loanBytes > Loan.bytesMax:
       coordinator.host?.hasInteractiveTransactions == true && program.reassignment == nil
         ? switchToCalls() : reject(homeShare.failure(Loan.tooLarge))
-    case .conflict: wait(in: locked) { [self, locked] in prepare(locked) }
+    case .conflict: wait(in: locked)
     case let error?: retry(after: error)
     case nil where program.reassignment != nil && coordinator.needsUpload(loanBytes):
       decideByUpload()
@@ -90,26 +88,25 @@ final class PlannedExecution {
     }
   }
 
-  /// A pipeline keeps its votes while it waits in some shards, because batches often share a key by
-  /// chance. The holder may be waiting for this one too, so the wait lasts only a few round trips.
-  private func wait(in parts: [Int], then resume: @escaping () -> Void) {
+  /// A batch waits where it has met a lock. Any other transaction gives up its locks, and queues.
+  private func wait(in parts: [Int]) {
     guard program.form == .pipeline, !attempt.lastSlots.isEmpty, transaction.retries.hasQueues,
-      let now = coordinator.host?.now, waitsUntil.map({ now < $0 }) ?? true
+      let now = coordinator.host?.now
     else { return retry(after: .conflict) }
-    let end =
-      waitsUntil ?? now
-      + min(max((now - startedAt) * 4, Self.patience.lowerBound), Self.patience.upperBound)
-    waitsUntil = end
     coordinator.counters.conflicts += 1
     if 2 * parts.count > plan.parts.count {
       coordinator.hotKeys.note([HotKeys.pipelines], change: 2)
     }
     if coordinator.plantedBug == .repeatsWithoutLocks { attempt.release() }
-    let needs = parts.map { (plan.parts[$0].shard, LockNeed(mode: .resume)) }
-    transaction.retries.wait(
-      for: Dictionary(uniqueKeysWithValues: needs), patience: end - now, resume
-    ) { [self] in
-      retry(after: .conflict)
+    let wait =
+      batchWait ?? BatchWait(attempt, transaction.retries, roundTrip: now - startedAt, at: now)
+    batchWait = wait
+    wait.wait(in: Set(parts.map { plan.parts[$0].shard })) { [self] shards in
+      guard let shards else {
+        coordinator.counters.batchRestarts += 1
+        return retry(after: .conflict)
+      }
+      prepare(participants.filter { shards.contains(plan.parts[$0].shard) })
     }
   }
 
@@ -122,7 +119,7 @@ final class PlannedExecution {
     if error == .conflict, program.hasScripts, transaction.isNowExpectedToNeedCalls {
       return switchToCalls()
     }
-    if error.isLasting { transaction.obstacle = 1 }
+    if error.isLasting { transaction.stalledKeysHash = 1 }
     attempt.retry(after: error) { [self] in
       transaction.makePlan()?.lockNeeds(coordinator.list) ?? [:]
     }
@@ -163,7 +160,7 @@ final class PlannedExecution {
       case _ where transaction.whileLocked != nil: attempt.abort(.rejected([]))
       case .needsCalls: switchToCalls()
       // Waiting does not help if a key has expired.
-      case .conflict where validUntil == .max: wait(in: [plan.homeIndex]) { [self] in decide() }
+      case .conflict where validUntil == .max: wait(in: [plan.homeIndex])
       // This node places a key wrongly, which only the reply to a call on it would tell it.
       case .needsKeys(let keys)
       where attempt.version.has(.interactiveTransactions)

@@ -110,7 +110,7 @@ final class Retries {
     LockWait(
       ticket, for: needs, until: queueDeadline ?? deadline, expectsStall: expectsStall, coordinator
     ) { [self] ending in
-      if case .stalled = ending { return mayWait ? attempt() : timedOut() }
+      if case .stalled = ending { return mayWait || patience != nil ? attempt() : timedOut() }
       guard case .ready(let contendedCount) = ending else {
         if mayWait, patience == nil { coordinator.counters.timeouts += 1 }
         return timedOut()

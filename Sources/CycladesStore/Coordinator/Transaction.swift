@@ -22,8 +22,8 @@ final class Transaction {
   /// The keys that its calls were to write in the shards where they have met a lock.
   var contendedKeys: [UInt64] = []
   /// A hash of its keys that have met a stalled lock or a silent shard, or 0. Only transactions with the
-  /// same obstacle stay in one group.
-  var obstacle: UInt64 = 0
+  /// same hash stay in one group.
+  var stalledKeysHash: UInt64 = 0
   private(set) var group: TransactionGroup?
   private(set) var hasCommitted = false
 
@@ -193,7 +193,7 @@ final class Transaction {
   private var signatures: [UInt64] {
     guard isGroupable else { return [] }
     let script = isInteractive ? [scriptSignature].compactMap { $0 } : []
-    return (script + contendedKeys + retries.hotKeyCandidates).map { $0 ^ obstacle }
+    return (script + contendedKeys + retries.hotKeyCandidates).map { $0 ^ stalledKeysHash }
   }
 
   /// Leaves its further attempts to a waiting transaction, if there is one with room.
@@ -223,11 +223,11 @@ final class Transaction {
     }
   }
 
-  /// Forms a group for each obstacle, which makes its next attempt.
+  /// Forms a group for each set of stalled keys, which makes its next attempt.
   func splitGroup() {
     var leaders = [self]
     for member in group.take()?.members ?? [] {
-      if let leader = leaders.first(where: { $0.obstacle == member.obstacle }) {
+      if let leader = leaders.first(where: { $0.stalledKeysHash == member.stalledKeysHash }) {
         leader.add(member)
       } else {
         leaders.append(member)

@@ -82,6 +82,8 @@ package final class TransactionCoordinator {
     package var committed = 0, conflicts = 0, timeouts = 0, recovered = 0
     /// The runs of interactive programs, each of which may take a round trip.
     package var programRuns = 0
+    /// The batches that have given up all their locks after a wait.
+    package var batchRestarts = 0
 
     package init() {}
   }

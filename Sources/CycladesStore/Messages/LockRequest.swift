@@ -9,7 +9,7 @@ struct LockNeed {
     case use
     /// It will add them to the locks that it holds.
     case extend
-    /// It holds its locks in other shards, for a bounded time.
+    /// It is a batch that holds its locks in other shards.
     case resume
   }
 
@@ -23,7 +23,11 @@ struct LockRequest: TransactionStep {
   typealias Answer = LockReply
   static let kind = StepKind.queue
 
-  enum Action: UInt8, BinaryRecord { case join, renew, leave }
+  enum Action: UInt8, BinaryRecord {
+    case join, renew, leave
+    /// Asks whether a batch that has locks here is `blocking`.
+    case check
+  }
 
   var action = Action.join
   var ticket = Ticket()
@@ -51,6 +55,8 @@ struct LockReply: FieldRecord {
     case stalled
     /// The queue is full, or has lost it.
     case absent
+    /// It holds keys for which an older or an interactive transaction waits; see ``BatchWait``.
+    case blocking
   }
 
   var position = Position.absent

@@ -86,6 +86,10 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case groupSharesReply
   /// The members of a group run again although it may have committed.
   case groupRepeatsUnknown
+  /// Batches that wait for each other keep all their locks.
+  case neverYields
+  /// A batch commits with the votes of the shards that it has yielded.
+  case keepsYieldedVotes
 
   /// Those of interactive transactions and pipelines, which have a simulation of their own.
   package static let interactive = allCases.drop { $0 != .trialDropsLocks }

@@ -141,7 +141,7 @@ struct TransactionState {
   }
 
   /// Whether an interactive transaction may wait for some keys without giving up its locks. It waits
-  /// only for younger ones, and for those that never wait, so there is no deadlock (wait-die).
+  /// only for younger ones, and for others that never wait or will yield, so there is no deadlock (wait-die).
   func mayWait(for footprint: Footprint, _ ticket: Ticket) -> Bool {
     !isClaimed(footprint, before: ticket)
       && !prepared.values.contains {

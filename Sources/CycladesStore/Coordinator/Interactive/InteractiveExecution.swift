@@ -195,9 +195,9 @@ final class InteractiveExecution {
       let all = [transaction] + (transaction.group?.members ?? [])
       for (index, one) in all.enumerated() {
         let home = one.makePlan().map { Self.home(of: one, $0, attempt.table) }
-        one.obstacle = graph.missedKeys(of: index, in: shards)
-        if error != .stalled, home.map(shards.contains) == true { one.obstacle &+= 1 }
-        if shards.isEmpty { one.obstacle = one.retries.ticket.id.digest }
+        one.stalledKeysHash = graph.missedKeys(of: index, in: shards)
+        if error != .stalled, home.map(shards.contains) == true { one.stalledKeysHash &+= 1 }
+        if shards.isEmpty { one.stalledKeysHash = one.retries.ticket.id.digest }
       }
     }
     attempt.retry(after: error) { needs }

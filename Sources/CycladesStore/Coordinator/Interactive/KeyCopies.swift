@@ -20,8 +20,8 @@ final class KeyCopies {
   private var readAhead: [[UInt8]: Bool] = [:]
   private var readAheadMax = 0
   /// How many calls had no result up to the last read of this run, and of the run before.
-  private var informedCount = 0
-  private var lastInformedCount = 0
+  private var missCountAtRead = 0
+  private var lastMissCountAtRead = 0
   private var scratch: StoreShard?
   private var complete: Set<[UInt8]> = []
   /// The next request for each key that is being copied. They take turns.
@@ -48,7 +48,7 @@ final class KeyCopies {
 
   /// Whether many calls that the run before made after its last read have proved right.
   private var guessesSuffice: Bool {
-    graph.recentHitCount > 2 * lastInformedCount + Self.readAheadMin
+    graph.recentHitCount > 2 * lastMissCountAtRead + Self.readAheadMin
   }
 
   func noteMiss(_ request: UnpackedCommand) {
@@ -60,7 +60,7 @@ final class KeyCopies {
       && missCounts[key, default: 0] < Self.missesMin
     {
       awaited = key
-      informedCount = graph.missCount
+      missCountAtRead = graph.missCount
       coroutine.yield()
     }
   }
@@ -78,7 +78,7 @@ final class KeyCopies {
     readAheadMax =
       Self.readAheadMin
       + (guessesSuffice ? graph.callCount / Self.callsPerRead : 2 * readAhead.count)
-    lastInformedCount = exchange(&informedCount, with: 0)
+    lastMissCountAtRead = exchange(&missCountAtRead, with: 0)
     readAhead = [:]
     missed = []
     budget = WorkBudget()

@@ -4,7 +4,7 @@
 /// those. So a lost queue or a wrong grant costs an attempt, and cannot change a result.
 ///
 /// All shards order their waiters by ticket, and a transaction that holds locks never waits for another
-/// waiter. So there is no deadlock.
+/// waiter. So a deadlock needs a batch that waits with its locks, and ``BatchWait`` resolves it.
 final class LockQueue {
   private final class Waiter {
     let ticket: Ticket
@@ -53,6 +53,9 @@ final class LockQueue {
   var count: Int { waiters.count }
 
   func perform(_ request: LockRequest) -> LockReply {
+    if request.action == .check {
+      return LockReply(position: isBlocking(request.ticket) ? .blocking : .absent)
+    }
     if request.action != .renew { remove(request.ticket) }
     if request.action == .join, waiters.count < Self.countMax { insert(Waiter(request)) }
     guard let waiter = byTicket[request.ticket.id] else { return LockReply() }
@@ -114,6 +117,18 @@ final class LockQueue {
     guard !waiters.isEmpty, let waiter = byTicket.removeValue(forKey: ticket.id) else { return }
     waiters.removeAll { $0 === waiter }
     invalidate()
+  }
+
+  /// Interactive transactions count whatever their age, because they wait for any batch.
+  private func isBlocking(_ ticket: Ticket) -> Bool {
+    if store.plantedBug == .neverYields { return false }
+    let state = store.participant.snapshot()
+    let rivals = waiters.filter { $0.ticket < ticket || $0.need.mode == .extend }
+    return state.prepared.values.contains { held in
+      held.attempt.ticket == ticket
+        && (state.isClaimed(held.footprint, before: ticket)
+          || rivals.contains { $0.need.footprint.conflicts(with: held.footprint) })
+    }
   }
 
   private func hasRivals(_ waiter: Waiter) -> Bool {
