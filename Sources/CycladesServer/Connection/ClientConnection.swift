@@ -442,19 +442,21 @@ final class ClientConnection {
   /// Describes the submission of the current command to a group.
   func pendingCommand(for destination: Destination, isWrite: Bool, byteCount: Int) -> PendingCommand
   {
-    let amplifies = isWrite && clients.throttle.isEnabled && node.amplifies(lastCommand!, of: self)
-    return PendingCommand(
-      destination: destination, isWrite: isWrite, amplifies: amplifies, command: lastCommand!.code,
-      byteCount: byteCount,
-      growth: byteCount + (amplifies ? clients.throttle.presumedGrowth : WriteThrottle.keyOverhead),
+    var pending = PendingCommand(
+      destination: destination, isWrite: isWrite, command: lastCommand!.code, byteCount: byteCount,
       startedAt: reactor.now.nanoseconds)
+    if isWrite, clients.throttle.isEnabled {
+      clients.throttle.estimateGrowth(
+        of: &pending, amplifies: node.amplifies(lastCommand!, of: self))
+    }
+    return pending
   }
 
   /// Accounts for a command that is being submitted.
   func began(_ pending: PendingCommand) {
     order.began(pending)
     window.began(pending)
-    clients.throttle.began(pending, of: self)
+    if pending.isThrottled { clients.throttle.began(pending, of: self) }
     clients.replyBudget.began()
     if case .shard(let group) = pending.destination {
       clients.cluster.rebalancer?.shardLoad?.note(group, isPinned: port == .plain)
@@ -469,7 +471,7 @@ final class ClientConnection {
     }
     if pending.isWrite, clients.hasTrackers { node.trackedWriteEnded() }
     window.ended(pending)
-    clients.throttle.ended(pending, of: self, isDone: outcome == .done)
+    if pending.isThrottled { clients.throttle.ended(pending, of: self, isDone: outcome == .done) }
     clients.replyBudget.ended()
     submittedCount -= 1
   }

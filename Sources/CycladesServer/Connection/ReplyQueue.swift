@@ -69,7 +69,7 @@ struct ReplyQueue {
   /// Takes the next cell for a deferred command.
   mutating func expectDeferred() { _ = expect(.deferred) }
 
-  private mutating func expect(_ cell: Cell) -> UInt64 {
+  private mutating func expect(_ cell: consuming Cell) -> UInt64 {
     if isSilent { silent.insert(tail) }
     return append(cell)
   }
@@ -159,7 +159,7 @@ struct ReplyQueue {
     return .short(range)
   }
 
-  private mutating func append(_ cell: Cell) -> UInt64 {
+  private mutating func append(_ cell: consuming Cell) -> UInt64 {
     if count == cells.count { grow() }
     cells[index(of: tail)] = cell
     defer { tail += 1 }

@@ -60,7 +60,7 @@ final class WriteThrottle {
   var isEngaged: Bool { pendingBytes >= allowance || hasWaiters }
 
   /// What an amplifying write is presumed to add.
-  var presumedGrowth: Int { max(allowance / window + 1, Self.presumedGrowthMin) }
+  private var presumedGrowth: Int { max(allowance / window + 1, Self.presumedGrowthMin) }
 
   var waitingCount: Int { queue.count }
 
@@ -78,10 +78,15 @@ final class WriteThrottle {
     return .wait
   }
 
+  /// Makes a write count. Call it only while the throttle is enabled.
+  func estimateGrowth(of pending: inout PendingCommand, amplifies: Bool) {
+    pending.isThrottled = true
+    pending.amplifies = amplifies
+    pending.growth = pending.byteCount + (amplifies ? presumedGrowth : Self.keyOverhead)
+  }
+
   func began(_ pending: PendingCommand, of client: ClientConnection) {
-    guard isEnabled, pending.isWrite, stuck.isEmpty || !stuck.contains(pending.destination) else {
-      return
-    }
+    guard stuck.isEmpty || !stuck.contains(pending.destination) else { return }
     pendingBytes += pending.growth
     client.writeShare = Share(
       byteCount: client.writeShare.byteCount + pending.growth, destination: pending.destination,
@@ -89,7 +94,6 @@ final class WriteThrottle {
   }
 
   func ended(_ pending: PendingCommand, of client: ClientConnection, isDone: Bool) {
-    guard isEnabled || pendingBytes > 0, pending.isWrite else { return }
     discount(pending.growth, of: client)
     guard isDone else { return }
     if pending.amplifies, hasWaiters { window += 1 }

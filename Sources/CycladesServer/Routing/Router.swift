@@ -234,7 +234,7 @@ final class Router {
     let claimed = command.claimedByteCount(of: arguments)
     var pending = client.pendingCommand(
       for: destination, isWrite: isWrite, byteCount: byteCount + claimed)
-    if claimed > 0 || command.copiesValues, isWrite, client.clients.throttle.isEnabled {
+    if pending.isThrottled, claimed > 0 || command.copiesValues {
       let stored = cluster.localBytes(ofKeysOf: command, arguments)
       pending.growth += command.copiesValues ? stored : -min(stored, claimed)
     }

@@ -17,6 +17,7 @@ final class Scripts {
   private let access: AccessControl
   private let subscribers: SubscriberUpdates
   private let parser: RequestParser
+  private lazy var largeArgumentBytes = cluster.coordinator.largeArgumentBytes
   /// The buffer in which calls by digest are packed.
   private var wrapper = Reply()
   private var librarySources: [String: ScriptSource] = [:]
@@ -94,8 +95,8 @@ final class Scripts {
       return true
     }
     // A shard that it leaves would log its arguments in vain.
-    if client.port == .plain, hasLargeArgument(arguments), cluster.table.shards.count > 1,
-      cluster.version.has(.retainedCalls),
+    if !cluster.isUnsharded, client.port == .plain, hasLargeArgument(arguments),
+      cluster.table.shards.count > 1, cluster.version.has(.retainedCalls),
       arguments.integer(2) == 0
         || cluster.coordinator.expectsSeveralShards(ofScript: call.source.digest)
     {
@@ -137,8 +138,8 @@ final class Scripts {
   }
 
   private func hasLargeArgument(_ arguments: borrowing Arguments) -> Bool {
-    for index in 3..<arguments.count
-    where arguments[index].byteCount > cluster.coordinator.largeArgumentBytes { return true }
+    let limit = largeArgumentBytes
+    for index in 3..<arguments.count where arguments[index].byteCount > limit { return true }
     return false
   }
 
