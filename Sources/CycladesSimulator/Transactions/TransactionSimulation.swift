@@ -102,6 +102,8 @@ package final class TransactionSimulation {
   /// Of a thousand steps.
   private var faultRate = 0
   private var pipelineRate: UInt64 = 0
+  /// Whether no batch may be undone. It then has no failovers, which delay waiters by losing the queues.
+  private var checksBatches = false
   private var failure: String?
   private var lastReplyAt: UInt64 = 0
   /// Whether it also has unlogged reads, scripts that tell their time, and a long loop.
@@ -148,6 +150,7 @@ package final class TransactionSimulation {
     pipelineRate = [0, 250, 750][random.index(below: 3)]
     faultRate = [0, 5, 20][random.index(below: 3)]
     if pausesAll { faultRate = 100 }
+    checksBatches = faultRate == 0 && !hasAllKinds && seed % 3 != 0
   }
 
   private func makeShard(isAlone: Bool = false) -> StoreShard {
@@ -195,9 +198,7 @@ package final class TransactionSimulation {
     {
       fail("blind writes have conflicted")
     }
-    if faultRate == 0, !hasAllKinds,
-      nodes.contains(where: { $0.coordinator.counters.batchRestarts > 0 })
-    {
+    if checksBatches, nodes.contains(where: { $0.coordinator.counters.batchRestarts > 0 }) {
       fail("a conflict has undone a batch")
     }
     let times = timed.compactMap(\.time)
@@ -418,7 +419,7 @@ package final class TransactionSimulation {
   private func deliver(_ step: [UInt8], to number: Int, isWrite: Bool, of request: Request?)
     -> [UInt8]
   {
-    if !checksProgress, random.chance(20) { failOver(number) }
+    if !checksProgress, random.chance(20), !checksBatches { failOver(number) }
     let replicas = shards[number].replicas
     guard isWrite else { return execute(step, on: replicas[0], number, isWrite: false) }
     shards[number].slot += 1
