@@ -25,6 +25,23 @@ struct UpgradeReplayTests {
     #expect(change == 2)
   }
 
+  @Test("a decision of version 7 is retried until its shard can run interactive scripts")
+  func decisionBeforeTheSwitch() {
+    let shard = StoreShard(seed: 1)
+    func apply(_ entry: [UInt8]) -> [UInt8] {
+      var reply = Reply()
+      shard.apply(entry.rawSpan, ApplyContext(group: 0, slot: 1, time: 0), reply: &reply)
+      return reply.bytes
+    }
+    func decide() -> Result<Verdict, StepError>? {
+      let reply = apply(Decide().packed(as: Decide.kind))
+      return Result(decoding: reply.rawSpan)
+    }
+    #expect(decide()?.error == .moved(patterns: []))
+    _ = apply(PackedCommand.upgrade(to: .v7))
+    #expect((try? decide()?.get()) != nil)
+  }
+
   @Test(
     "a snapshot of the map restores libraries that were loaded by different versions",
     .enabled(if: Script.isSupported))

@@ -34,6 +34,9 @@ struct StepServer {
     }
     switch old?.current ?? StepKind(rawValue: number) {
     case .prepare: serve(participant.prepare)
+    // The shard is about to switch, and would fail a script that leaves its keys until then.
+    case .decide where old == nil && !store.clusterVersion.has(.interactiveTransactions):
+      Result<Verdict, StepError>.failure(ShareRunner(store: store).moved).encode(to: &reply)
     case .decide: serve(participant.decide)
     case .commit: serve(participant.commit)
     case .release: serve(participant.release)
