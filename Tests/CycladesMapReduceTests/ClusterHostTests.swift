@@ -138,6 +138,7 @@ struct ClusterHostTests {
         second?.accepted = { end(.accepted) }
         second?.refused = { end(.refused) }
       }
+      _ = reactor.schedule(after: .seconds(30)) { reactor.stop() }
       try reactor.run()
       first.accepted = {}
       second = nil

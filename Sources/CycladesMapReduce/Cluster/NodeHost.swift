@@ -183,6 +183,8 @@ final class NodeHost: Endpoint {
         { try await MapReduce.cancel(job, in: $0) || wasWaiting ? [1] : [0] }, .cancelled,
         connection, stopping: job
       ) { $0.extra = UInt64($1[0]) }
+    // From a driver that has yet to read its refusal or its result, which a close would discard.
+    case .heartbeat: break
     default:
       if let job = running.first(where: { $0.id == frame.job && $0.hasBegun }) {
         try job.runner.takeCrashReport(frame, token: job.submission.token)
