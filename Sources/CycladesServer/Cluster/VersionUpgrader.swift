@@ -97,8 +97,8 @@ final class VersionUpgrader {
           "cluster version raised", metadata: ["version": "\(map.version.rawValue)"])
       }
       mapVersion = map.version
-      // A node's writes to a shard are applied in order, so all that it sends from now on come
-      // after the upgrade.
+      // A node's writes to a shard are applied in order, so its later commands follow the
+      // upgrade.
       upgradeShards(to: map.version, includingOthers: hasRisen && (leadsMap || !map.isLarge))
       if hasRisen, isHoldingWrites { gate.endHold(for: Self.holdID) }
       if map.version.has(.recordedVersion) { foundedAt = nil }
