@@ -121,17 +121,15 @@ final class SnapshotTests {
     bytes(UInt64(number)) + [UInt8](repeating: UInt8(truncatingIfNeeded: number), count: 3000)
   }
 
-  /// Waits until the log was cut: snapshots are written while commands go on.
+  /// Waits until the log was cut, and no further snapshot is due.
   private func untilCut(_ replica: Replica) async throws -> LogStatus {
-    for _ in 0..<500 {
-      if let status = await replica.logStatus(), status.snapshotsWritten > 0,
-        status.byteCount <= max(64 << 10, 2 * status.snapshotBytes) + (16 << 10)
-      {
+    while true {
+      let status = try #require(await replica.logStatus())
+      if status.snapshotsWritten > 0, status.byteCount <= max(64 << 10, 2 * status.snapshotBytes) {
         return status
       }
       try await Task.sleep(for: .milliseconds(10))
     }
-    return try #require(await replica.logStatus())
   }
 
   @Test("the log is cut while commands go on, and a restart begins with the snapshot")
@@ -315,7 +313,7 @@ final class SnapshotTests {
 
   @Test("what a crash left of unfinished snapshots is removed, and the older one serves")
   func leftovers() async throws {
-    let configuration = try cluster(1)[0]
+    var configuration = try cluster(1)[0]
     var replica = try await start(configuration)
     for number in 0..<300 { _ = try await replica.propose(command(number)) }
     _ = try await untilCut(replica)
@@ -325,9 +323,11 @@ final class SnapshotTests {
       configuration.directory + "/" + SnapshotFormat.name(group: 0, slot: 9999)
       + SnapshotFormat.unfinished
     try Files.replace(unfinished, in: configuration.directory, with: [1, 2, 3])
+    // A start adds to the log, and could begin a new snapshot.
+    configuration.limits.logBytesTarget = 64 << 20
     replica = try await start(configuration)
     #expect(try await replica.read([]) == before)
-    #expect(!(try Files.names(in: configuration.directory)).contains { $0.hasSuffix(".new") })
+    #expect(try Files.names(in: configuration.directory).filter { $0.hasSuffix(".new") } == [])
     await replica.stop()
   }
 
@@ -378,6 +378,7 @@ final class SnapshotTests {
     let before = try await replicas[0].read([])
     for replica in replicas { await replica.stop() }
     let names = try Files.names(in: configurations[0].directory)
+      .filter { !SnapshotFormat.isUnfinished($0) }
     let error = await #expect(throws: ReplicationError.self) {
       _ = try await Replica.start(configurations[0], logger: quietLogger()) { Older() }
     }
