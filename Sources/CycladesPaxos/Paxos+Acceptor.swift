@@ -55,9 +55,7 @@ extension Paxos {
     diskProgressAt = now
     advanceDurable()
     switch role {
-    case .follower:
-      acknowledge()
-      resumeFetch()
+    case .follower: acknowledge()
     case .candidate: voteForSelf()
     case .leader:
       decideByQuorum()
@@ -66,6 +64,7 @@ extension Paxos {
       broadcastEntries()
     }
     releaseSlots()
+    if role == .follower { resumeFetch() }
   }
 
   /// Advances `durable` over consecutive durable slots.

@@ -11,13 +11,18 @@ struct Fetch {
   /// The replica's `commit` and `match` when it sent the last request.
   var commit: Slot = 0
   var match: Slot = 0
-  /// Whether entries were dropped because the disk lags, and must be requested again.
+  /// Whether the next request waits for the disk.
   var isHeld = false
 }
 
 extension Paxos {
   /// The entries that are known to be decided, and are not applied here.
   package var lag: Slot { max(leaderCommit, commit, applied) - applied }
+
+  /// The bytes of entries that a catch-up keeps in memory until they are durable.
+  package var fetchedBytes: Int { fetching.last > durable ? window.byteCount : 0 }
+
+  private var isFetchAheadOfDisk: Bool { durable < commit && window.byteCount > fetchedBytesMax }
 
   /// Decides what a quorum has accepted in the leader's ballot.
   ///
@@ -75,6 +80,7 @@ extension Paxos {
     if commit >= fetching.last { fetching = Fetch() }
     fetching.last = max(fetching.last, end)
     guard now >= fetching.retryAt, canHold(from) else { return }
+    if fetching.isHeld, isFetchAheadOfDisk { return }
     let hasMissed =
       fetching.source != nil && fetching.commit == commit && fetching.match == self.match
     let misses = hasMissed ? fetching.misses + 1 : 0
@@ -124,7 +130,7 @@ extension Paxos {
 
   /// Resumes a fetch that was paused for the disk to catch up.
   mutating func resumeFetch() {
-    guard fetching.isHeld, fetching.last > commit, canHold(commit + 1),
+    guard fetching.isHeld, fetching.last > commit, canHold(commit + 1), !isFetchAheadOfDisk,
       let source = fetching.source
     else { return }
     ask(source, from: commit + 1)
@@ -178,6 +184,10 @@ extension Paxos {
       decide(through: entry.slot)
     }
     guard commit > before else { return }
+    if isFetchAheadOfDisk {
+      fetching.isHeld = true
+      fetching.source = sender
+    }
     if !fetching.isHeld, fetching.last > commit { ask(sender, from: commit + 1) }
     decideByLeader()
     acknowledge()

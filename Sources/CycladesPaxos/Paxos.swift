@@ -67,6 +67,8 @@ public struct Paxos {
   /// The newest heartbeat round received from that leader.
   var leaderRound: UInt64 = 0
   var fetching = Fetch()
+  /// Backpressure: above so many `fetchedBytes`, a catch-up waits for the disk. The shell sets it.
+  package var fetchedBytesMax = Int.max
   /// The last slot of the entries that the replica once accepted and has since lost; 0 for none.
   /// The shell lowers it when it learns that the lost votes were not needed.
   public var forgotten: Slot

@@ -79,12 +79,20 @@ extension ReplicaHost {
           in: ByteSlice(retained()).slice(body), header, cluster: cluster),
         let message = header.message(entries: entries)
       else { return false }
+      if kind == .learn { limitFetch(of: group) }
       deliver(message, header, from: sender)
     default:
       guard let message = header.message() else { return false }
       deliver(message, header, from: sender)
     }
     return true
+  }
+
+  /// Gives a group's catch-up the memory that those of the other groups leave.
+  private func limitFetch(of group: Int) {
+    var left = Knobs.current.fetchedBytesMax
+    for other in held where other != group { left -= member(other)?.core.fetchedBytes ?? 0 }
+    member(group)?.core.fetchedBytesMax = left
   }
 
   private func deliver(_ message: Message, _ header: WireHeader, from sender: Sender) {

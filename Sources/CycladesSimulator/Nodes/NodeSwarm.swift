@@ -87,6 +87,7 @@ struct NodeSwarm {
     knobs.inlineValueBytesMax = tiny(64...2048) ?? knobs.inlineValueBytesMax
     knobs.entryBytesMax = tiny(1024...16384) ?? knobs.entryBytesMax
     if random.chance(600) { knobs.unloadedBytesMin = 0 }
+    knobs.fetchedBytesMax = tiny(256...16384) ?? knobs.fetchedBytesMax
   }
 
   /// Runs `body` under the limits that are not part of a node's configuration.

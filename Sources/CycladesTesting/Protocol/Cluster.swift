@@ -248,6 +248,11 @@ package final class Cluster {
     seed % 4 == 3 ? max(options.isSteady ? 8 : 1, 1 + Int(seed / 4 % 16)) : 64 << 20
   }
 
+  /// Another fourth of the seeds limits how far a catch-up runs ahead of the disk.
+  private var fetchedBytesMax: Int {
+    seed % 4 == 2 ? (options.isSteady ? 16 : 0) + Int(seed / 4 % 8) : .max
+  }
+
   /// Starts a process from its disk. The shell restores the snapshot, and the core replays the log.
   package func start(_ index: Int) {
     let node = nodes[index]
@@ -289,6 +294,7 @@ package final class Cluster {
           return Command(noop: noops)
         })
       core.forgotten = node.forgotten
+      core.fetchedBytesMax = fetchedBytesMax
       if let bug = options.bug { core.mutation = bug.core }
       node.core = core
     } catch {
