@@ -54,7 +54,8 @@ class Bank:
         wait_for(lambda: lines(self.running(node), "started"), f"node {node}")
 
     def running(self, node):
-        assert self.nodes[node].poll() is None, self.nodes[node].log.read_text()[-2000:]
+        # The cause of a crash precedes its long backtrace.
+        assert self.nodes[node].poll() is None, self.nodes[node].log.read_text().split("*** Signal")[0][-2000:]
         return self.nodes[node]
 
     def kill(self, node):

@@ -80,7 +80,7 @@ def run(program, is_fixed):
             bank.lose_disk(5)
             bank.scale(5, "scaled up on an old disk and a new one")
             bank.scale(3, "scaled down")
-            # Every shard now needs the healed founder's vote.
+            # Every shard now needs the healed founder's vote, while the audit's 10,000 calls wait for the failover.
             bank.kill(2)
             print(f"  {bank.check()}.", flush=True)
         except AssertionError:

@@ -68,6 +68,9 @@ final class ActorRuntime {
   /// How long a method that blocks or computes may hold up the rest of its batch.
   private static let watchInterval = Duration.milliseconds(2)
   private static let tickInterval = Duration.milliseconds(25)
+  /// The pause after a long tick, as a multiple of its duration.
+  private static let tickPauseFactor = 3
+  private static let tickPauseMax = Duration.milliseconds(500)
 
   init(
     _ access: any ShardAccess<ActorShard>, _ options: ActorOptions, commandBytesMax: Int,
@@ -130,6 +133,7 @@ final class ActorRuntime {
 
   private func tick() {
     guard let workers else { return }
+    let start = reactor.clock
     crashes?.tick(workers, terms.compactMap { $0?.leader })
     let ledCount = max(1, terms.count { $0 != nil }) * siblings.count
     for shard in stride(from: index, to: terms.count, by: siblings.count) {
@@ -144,7 +148,11 @@ final class ActorRuntime {
       DeadlockProbe(path: [method.activation.actor], run: method.number).forward(from: method, self)
     }
     if !isWatchScheduled { watch() }
-    reactor.schedule(after: Self.tickInterval, tick)
+    // A tick's cost grows with the open calls. Long ticks in every iteration would count as a stall,
+    // and so delay the failover that those calls wait for.
+    let end = reactor.clock
+    let next = end + min((end - start) * Self.tickPauseFactor, Self.tickPauseMax)
+    reactor.schedule(after: max(Self.tickInterval, next - reactor.now), tick)
   }
 
   /// About the time that the next log entry would have.
