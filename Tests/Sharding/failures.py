@@ -93,6 +93,9 @@ class FailuresTest(NodeTest):
 
     def test_one_survivor(self):
         nodes = self.filled(3)
+        # The next write needs the survivor's disk, which then has all earlier ones too.
+        nodes[2].kill()
+        connect(nodes[0]).set("last", 1)
         for node in nodes:
             node.kill()
         self.assertEqual(self.recover(nodes[0], "2,3", code=1).count(": spare;"), 7)

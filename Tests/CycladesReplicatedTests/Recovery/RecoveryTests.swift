@@ -73,8 +73,10 @@ extension Nodes {
   func aSurvivorContinuesAndTwoNodesJoin(isSharded: Bool, new: [NodeID]) async throws {
     let nodes = try Nodes(5)
     let old = try await nodes.start([1, 2, 3], knowing: 3, isSharded: isSharded)
-    for _ in 0..<20 { try await old[1].propose("") }
-    #expect(try await old[0].state().count == 20)
+    for _ in 0..<19 { try await old[1].propose("") }
+    // A replica may apply a commit before its own disk has it, unless the quorum needs that disk.
+    await old[2].stop()
+    #expect(try await old[1].propose("") == 20)
     try await nodes.kill(old[0], 1)
     for node in old { await node.stop() }
     try nodes.wipe([2, 3])
