@@ -1,6 +1,9 @@
 import CycladesActors
 import Foundation
 
+/// If all accounts were called at once, the last calls could outwait `callTimeout` in a debug build.
+private let callerCount = 256
+
 /// A node for Tests/Actors/backups.py. Its environment has FOUNDERS and SHARDS, and may have RESTORE
 /// and CERTIFICATES. It answers `open`, `load`, `backup FOLDER` and `audit`.
 func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
@@ -25,7 +28,7 @@ func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
       case "open": try await open(Int(words[1])!, in: cluster)
       case "load": for _ in 0..<8 { Task { await moveMoney(cluster) } }
       case "backup": try await cluster.backUp(to: String(words[1]))
-      default: try await audit(cluster)
+      default: try await audit(cluster, callerCount: callerCount)
       }
       report("answer done")
     } catch {
@@ -36,8 +39,6 @@ func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
 
 /// Stores the first accounts, by a transfer from each.
 private func open(_ count: Int, in cluster: ActorCluster) async throws {
-  // All at once, the last calls would wait longer than `callTimeout` in a debug build.
-  let callerCount = 256
   try await withThrowingDiscardingTaskGroup { group in
     for first in 0..<callerCount {
       group.addTask {

@@ -95,12 +95,14 @@ func moveMoney(_ cluster: ActorCluster) async {
   }
 }
 
-func audit(_ cluster: ActorCluster) async throws {
-  let states = try await withThrowingTaskGroup { group in
+func audit(_ cluster: ActorCluster, callerCount: Int = accountCount) async throws {
+  let states = try await withThrowingTaskGroup(of: Account.State.self) { group in
+    var states: [Account.State] = []
     for key in 0..<accountCount {
+      if key >= callerCount, let state = try await group.next() { states.append(state) }
       group.addTask { try await cluster.actor(Account.self, "\(key)").read() }
     }
-    return try await group.reduce(into: [Account.State]()) { $0.append($1) }
+    return try await group.reduce(into: states) { $0.append($1) }
   }
   report("audit " + String(decoding: try JSONEncoder().encode(states), as: UTF8.self))
 }
