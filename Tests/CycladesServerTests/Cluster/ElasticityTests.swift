@@ -321,10 +321,12 @@ extension ServerTests {
       for node in TestCluster.nodes { await cluster.stop(node) }
       try cluster.recover(3)
       try cluster.start(3)
+      try await cluster.settle()
       while case .error = try cluster.client(of: 3).ask("GET", "key-0") {}
       let reader = try cluster.client(of: 3)
       for number in 0..<100 {
-        #expect(try reader.ask("GET", "key-\(number)") == .bulk("\(number)"))
+        let reply = try reader.ask("GET", "key-\(number)")
+        #expect(reply == .bulk("\(number)"))
       }
       await cluster.stop()
     }
