@@ -95,6 +95,8 @@ package enum VersionGate {
   case retainedCalls
   /// A coordinator predicts a script's replies from copies of its keys.
   case keyCopies
+  /// A later prepare of an interactive transaction can raise the timeout of its locks.
+  case extendedLocks
 
   /// The first cluster version with the new behaviour.
   @inline(__always) package var version: ClusterVersion {
@@ -109,7 +111,7 @@ package enum VersionGate {
       .orderedSmallCollections, .grantedTurns, .largeElements:
       .v6
     case .typedSteps, .orderedWrites, .conditionalEvictions, .unwatchedNoOps,
-      .undefinedWeightedScores,
+      .undefinedWeightedScores, .extendedLocks,
       .boundPerCommand, .lockQueues, .unloggedLoans, .sharedScriptTime, .retainedCalls, .keyCopies:
       .v7
     }

@@ -95,6 +95,10 @@ struct TransactionState {
     digest &+= transaction.attempt.id.digest
   }
 
+  mutating func extendTimeout(of id: TransactionID, to timeout: UInt32) {
+    if timeout > prepared[id]?.timeout ?? .max { prepared[id]?.timeout = timeout }
+  }
+
   mutating func remove(_ id: TransactionID) -> PreparedTransaction? {
     guard let transaction = prepared.removeValue(forKey: id) else { return nil }
     digest &-= id.digest

@@ -27,6 +27,8 @@ final class InteractiveExecution {
   private var room = 0
 
   private static let renewalInterval = Duration.milliseconds(250)
+  /// It covers the next run, which may make nine times the calls.
+  private static let lockTimePerCall = Duration.microseconds(200)
 
   private var program: TransactionProgram { transaction.program }
   private var coordinator: TransactionCoordinator { transaction.coordinator }
@@ -57,6 +59,7 @@ final class InteractiveExecution {
       ProgramRun(graph, splitter, attempt, copies, clock).run(
         [program] + (transaction.group?.members.map(\.program) ?? []), room: room)
     } then: { [self] ending in
+      extendLockTimeout()
       if let transfer = splitter.transfer { return start(transfer) }
       switch ending {
       case .executed(let replies) where agreedTime != nil:
@@ -73,6 +76,13 @@ final class InteractiveExecution {
         prepare(trials)
       }
     }
+  }
+
+  /// No renewal is sent during a run. The cap lets waiters outlast the locks of a dead coordinator.
+  private func extendLockTimeout() {
+    let allowance = min(Self.lockTimePerCall * graph.callCount, coordinator.timeout / 2)
+    transaction.lockTimeout = max(
+      transaction.lockTimeout, program.lockTimeout + Int(allowance / .milliseconds(1)))
   }
 
   private func step(_ calls: [Call], in shard: Int) -> Prepare {

@@ -239,6 +239,9 @@ final class TransactionParticipant {
     guard store.clusterVersion.has(.interactiveTransactions) else { throw shares.moved }
     let id = prepared.attempt.id
     guard trial.isOpen == (state.prepared[id] != nil) else { throw .aborted }
+    if store.clusterVersion.has(.extendedLocks) {
+      state.extendTimeout(of: id, to: prepared.timeout)
+    }
     if trial.isOpen, trial.calls.isEmpty {
       workspaces.update(id)
       return Vote(slot: context.slot)
