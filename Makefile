@@ -320,7 +320,7 @@ NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test d
 interfaces: api-check docs
 nightly/interfaces: export DEPENDENCY_MODULES := .build/tests/debug/Modules
 
-# Smaller sizes, for a run of about two hours on two cores. The command line overrides them.
+# Smaller sizes, for a run of a few hours on two cores. The command line overrides them.
 nightly: export FUZZ_SECONDS := 20
 nightly: export NIGHTLY_SEEDS := 200
 nightly: export STEADY_SEEDS := 2000
