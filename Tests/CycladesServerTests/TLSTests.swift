@@ -45,7 +45,12 @@ extension ServerTests {
         let report = try await cluster.status(of: stranger)
         #expect(report.nodes.filter(\.isConnected).map(\.id) == [stranger.rawValue])
         #expect(report.shards.allSatisfy { $0.leader == nil })
-        #expect(try await cluster.status(of: one).isEveryShardLed)
+        // A shard is leaderless for a moment while it goes to its preferred leader.
+        let deadline = ContinuousClock.now + .seconds(20)
+        while try await !cluster.status(of: one).isEveryShardLed {
+          try #require(ContinuousClock.now < deadline, "a shard has no leader")
+          try await Task.sleep(for: .milliseconds(20))
+        }
       } catch {
         await cluster.stop()
         throw error
