@@ -78,7 +78,7 @@ final class InteractiveExecution {
     }
   }
 
-  /// No renewal is sent during a run. The cap lets waiters outlast the locks of a dead coordinator.
+  /// No renewal is sent during a run. The cap limits how long a dead coordinator's locks stay.
   private func extendLockTimeout() {
     let allowance = min(Self.lockTimePerCall * graph.callCount, coordinator.timeout / 2)
     transaction.lockTimeout = max(
