@@ -57,11 +57,13 @@ public struct Reply {
     unsafe bytes.append(contentsOf: new)
   }
 
-  /// Appends bytes that `fill` writes in place, whatever the limit.
+  /// Appends bytes that `fill` writes, whatever the limit.
   package mutating func append(byteCount: Int, _ fill: (UnsafeMutableRawPointer) -> Void) {
-    let start = bytes.count
-    bytes.append(contentsOf: repeatElement(0, count: byteCount))
-    unsafe bytes.withUnsafeMutableBytes { unsafe fill($0.baseAddress! + start) }
+    // A copy is faster than growing the array first, which initializes it byte by byte.
+    unsafe withUnsafeTemporaryAllocation(byteCount: byteCount, alignment: 8) { buffer in
+      unsafe fill(buffer.baseAddress!)
+      unsafe append(ignoringLimit: UnsafeRawBufferPointer(buffer))
+    }
   }
 
   /// Appends bytes after their 32-bit size.

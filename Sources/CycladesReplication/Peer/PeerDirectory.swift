@@ -209,7 +209,8 @@ final class PeerDirectory {
 
   /// Records a heartbeat as evidence that a duplicate's original is still running.
   func noteHeartbeat(from peer: NodeID, now: UInt64) {
-    details[peer]?.duplicate?.originalHeardAt = now
+    // Reading a dictionary is much cheaper than opening it for a change.
+    if details[peer]?.duplicate != nil { details[peer]?.duplicate?.originalHeardAt = now }
   }
 
   /// What a sign of life changed.

@@ -13,6 +13,14 @@ final class ClusterView {
     let table: SlotTable
 
     init(_ table: SlotTable) { self.table = table }
+
+    // Inlined, these would copy the table too.
+
+    @inline(never) func shard(of key: RawSpan) -> Int { table.shard(of: key) }
+
+    @inline(never) func commonShard(_ command: Command, _ arguments: borrowing Arguments) -> Int? {
+      table.commonShard(command, arguments)
+    }
   }
 
   let configuration: StoreServerConfiguration
@@ -104,7 +112,7 @@ final class ClusterView {
     var sum = 0
     for position in command.keyPositions(of: arguments) {
       let key = arguments[position]
-      sum += host.shard(UInt32(frozen.table.shard(of: key)))?.usedBytes(of: key) ?? 0
+      sum += host.shard(UInt32(frozen.shard(of: key)))?.usedBytes(of: key) ?? 0
     }
     return sum
   }

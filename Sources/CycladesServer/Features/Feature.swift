@@ -15,9 +15,6 @@ protocol Feature: AnyObject {
   /// The node serves no more: drop everything that refers back to it.
   func release()
 
-  /// An event loop iteration is ending. Shards may be inspected now, but not during a completion.
-  func iterationEnding()
-
   /// Another node, or another reactor of this node, has broadcast a notice.
   func receive(_ notice: RawSpan, from peer: NodeID)
 
@@ -40,7 +37,6 @@ extension Feature {
   var noticeKinds: [NoticeKind] { [] }
   func start() {}
   func release() {}
-  func iterationEnding() {}
   func receive(_ notice: RawSpan, from peer: NodeID) {}
   func leadershipChanged(_ group: UInt32) {}
   func slotsChanged(_ completedSplits: [SlotTable.Split]) {}
@@ -49,13 +45,21 @@ extension Feature {
   func connectionClosed(_ client: ClientConnection) { connectionReset(client) }
 }
 
+/// A feature that has work in every event loop iteration. The others cost an iteration nothing.
+protocol IterationFeature: Feature {
+  /// An iteration is ending. Shards may be inspected now, but not during a completion.
+  func iterationEnding()
+}
+
 /// A node's features, in the order in which their hooks run.
 struct FeatureList {
   let all: [any Feature]
+  let iterated: [any IterationFeature]
   private let receivers: [NoticeKind: any Feature]
 
   init(_ all: [any Feature]) {
     self.all = all
+    iterated = all.compactMap { $0 as? any IterationFeature }
     receivers = Dictionary(
       uniqueKeysWithValues: all.flatMap { feature in feature.noticeKinds.map { ($0, feature) } })
   }

@@ -278,7 +278,7 @@ final class StoreNode {
   func shardsMayHaveChanged() { blocking.scheduleWakeUp() }
 
   fileprivate func iterationEnding() {
-    for feature in features.all { feature.iterationEnding() }
+    for feature in features.iterated { feature.iterationEnding() }
   }
 
   fileprivate func receive(_ notice: RawSpan, from peer: NodeID) {
@@ -348,9 +348,9 @@ final class StoreNode {
 
 // The layers below the features take the same hooks.
 
-extension Clients: Feature {}
-extension Router: Feature {}
-extension VersionUpgrader: Feature {}
+extension Clients: IterationFeature {}
+extension Router: IterationFeature {}
+extension VersionUpgrader: IterationFeature {}
 
 extension ClusterView: Feature {
   var noticeKinds: [NoticeKind] { [.split, .shardLoad] }

@@ -138,7 +138,7 @@ final class Router {
   ) -> Destination? {
     if cluster.isUnsharded { return .shard(0) }
     let shard =
-      command.hasKeySpec ? cluster.frozen.table.commonShard(command, arguments) : nil
+      command.hasKeySpec ? cluster.frozen.commonShard(command, arguments) : nil
     if cluster.isOneKeyspace, shard == nil || command.hasPatterns(arguments) {
       return .severalShards
     }
@@ -243,7 +243,7 @@ final class Router {
     if isPipelined, !isAuthored, byteCount <= Pipeline.commandBytesMax {
       client.began(pending)
       sequencer.append(
-        of: client, in: owner.group ?? UInt32(cluster.frozen.table.shard(of: arguments[1]))
+        of: client, in: owner.group ?? UInt32(cluster.frozen.shard(of: arguments[1]))
       ) { run in
         run.pipeline.commands.append(sized: command, arguments.dropFirst(1), version)
         run.add(id.context(of: client.connection), isRead: command.isValidatable, to: owner)

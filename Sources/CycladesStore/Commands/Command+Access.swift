@@ -77,7 +77,7 @@ extension Command {
   /// Whether a request looks at keys that are not among its arguments, as SORT does with BY and
   /// GET.
   package func looksAtOtherKeys(_ arguments: borrowing Arguments) -> Bool {
-    guard name.hasPrefix("sort"), arguments.count > 2 else { return false }
+    guard isSort, arguments.count > 2 else { return false }
     for index in 2..<arguments.count - 1
     where arguments.equals(index, "BY") || arguments.equals(index, "GET") {
       if arguments[index + 1].hasStar { return true }
@@ -88,7 +88,7 @@ extension Command {
   /// Whether a request is a SORT with BY or GET, which a shard runs only as the home of a transaction
   /// unless it has all slots.
   package func hasPatterns(_ arguments: borrowing Arguments) -> Bool {
-    guard arguments.count > 3, group == .generic, name.hasPrefix("sort") else { return false }
+    guard isSort, arguments.count > 3 else { return false }
     for index in 2..<arguments.count
     where arguments.equals(index, "BY") || arguments.equals(index, "GET") { return true }
     return false

@@ -166,6 +166,18 @@ public final class Command: Sendable {
   let growth: Growth?
   /// Whether it may store a value as large as those of its keys together.
   package let copiesValues: Bool
+  /// Whether it is SORT or SORT_RO, whose patterns can name further keys.
+  let isSort: Bool
+  /// Whether scripts without a ``ScriptContext`` may call the command. RESTORE, FLUSHDB and FLUSHALL
+  /// are excluded, or else a user who is denied dangerous commands would have to be denied all
+  /// scripts.
+  package let isForScripts: Bool
+  /// Whether it only reads its keys, and every change to its reply raises a keyspace event. The
+  /// state of consumer groups changes without one.
+  package let isValidatable: Bool
+  /// Whether each of its keys can be served by that key's shard alone, so that it can be part of a
+  /// pipeline that runs as one transaction.
+  package let isPipelinable: Bool
 
   init(
     _ code: UInt16, _ syntax: String, _ flags: Flags, keys: KeySpec? = nil,
@@ -198,8 +210,24 @@ public final class Command: Sendable {
     self.replacement = replacement
     self.growth = growth
     copiesValues =
-      ["copy", "bitop", "sort"].contains(name) || name.hasSuffix("store") && name != "restore"
+      ["copy", "bitop", "sort"].contains(name)
+      || syntax.name.hasSuffix("store") && syntax.name != "restore"
     self.run = run
+    isSort = syntax.name.hasPrefix("sort")
+    let isReadOnly = flags.contains(.readOnly)
+    isForScripts =
+      run != nil && (keys != nil || isReadOnly) && !flags.contains(.noScript)
+      && syntax.name != "restore"
+    isValidatable =
+      isReadOnly && keys != nil && !flags.contains(.script)
+      && !["sort_ro", "dump", "xinfo", "xpending"].contains(syntax.name)
+    if case .keys = scope {
+      isPipelinable = true
+    } else {
+      let hasOneKey = keys.map { $0.first > 0 && $0.last == $0.first } ?? false
+      isPipelinable =
+        hasOneKey && scope == .shard && !flags.contains(.movableKeys) && syntax.name != "sort_ro"
+    }
   }
 
   /// The name as Redis reports it: `command|subcommand` if `word` is a subcommand.

@@ -100,13 +100,6 @@ extension Command {
   /// Whether a transaction may hold the command, if all that it concerns is in one shard.
   public var isTransactional: Bool { scope != .server }
 
-  /// Whether scripts without a ``ScriptContext`` may call the command. RESTORE, FLUSHDB and FLUSHALL
-  /// are excluded, or else a user who is denied dangerous commands would have to be denied all
-  /// scripts.
-  package var isForScripts: Bool {
-    run != nil && (keys != nil || isReadOnly) && !flags.contains(.noScript) && name != "restore"
-  }
-
   /// Whether the command blocks when there is nothing to return. A shard replies with a null at
   /// once; the server does the waiting.
   public var isBlocking: Bool { flags.contains(.blocking) }

@@ -63,7 +63,7 @@ struct TransactionPlan {
       for shard in table.shards { _ = index(of: shard) }
     } else if program.form == .pipeline {
       isOrdered = program.mayShareLocks
-      planPipeline(program.pipeline, list)
+      planPipeline(program.pipeline, table, list)
       // Batches then have the same home, in which none of them locks a key.
       homeIndex = indices.first { $0 >= 0 } ?? 0
     } else {
@@ -101,7 +101,10 @@ struct TransactionPlan {
   }
 
   /// Copies each command to its shard's share. One with several keys becomes a command for each.
-  private mutating func planPipeline(_ commands: [UInt8], _ list: ArgumentList) {
+  ///
+  /// - Parameter table: the plan's own, which as a property would be copied for each key.
+  private mutating func planPipeline(_ commands: [UInt8], _ table: SlotTable, _ list: ArgumentList)
+  {
     shareBytes = commands.count * 3 / 2 / table.shards.count
     layout.codes.reserveCapacity(commands.count / 8)
     _ = SizedItems.forEach(commands.rawSpan) { item in

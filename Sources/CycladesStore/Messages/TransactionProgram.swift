@@ -43,7 +43,7 @@ struct UnpackedCommand {
 
   /// Whether it is a SORT whose patterns name further keys.
   var hasKeyPatterns: Bool {
-    command?.name.hasPrefix("sort") == true
+    command?.isSort == true
       && words.indices.dropLast().contains {
         (has("BY", at: $0) || has("GET", at: $0)) && words[$0 + 1].contains(UInt8(ascii: "*"))
       }
@@ -130,22 +130,5 @@ extension PackedCommand {
   /// The data command that some packed bytes call; `nil` for a wrapper or an internal code.
   package static func command(of packed: [UInt8]) -> Command? {
     code(of: packed.rawSpan).flatMap(Command.coded)
-  }
-}
-
-extension Command {
-  /// Whether it only reads its keys, and every change to its reply raises a keyspace event. The
-  /// state of consumer groups changes without one.
-  package var isValidatable: Bool {
-    isReadOnly && hasKeySpec && !flags.contains(.script) && name != "sort_ro" && name != "dump"
-      && (group != .stream || name != "xinfo" && name != "xpending")
-  }
-
-  /// Whether each of its keys can be served by that key's shard alone, so that it can be part of a
-  /// pipeline that runs as one transaction.
-  package var isPipelinable: Bool {
-    if case .keys = scope { return true }
-    guard let first = keys?.first, first > 0, keys?.last == first else { return false }
-    return scope == .shard && !flags.contains(.movableKeys) && name != "sort_ro"
   }
 }

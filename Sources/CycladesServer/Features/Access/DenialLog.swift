@@ -5,7 +5,7 @@ import CycladesStore
 /// ACL LOG: the recent failed logins and denied commands of all nodes.
 ///
 /// Every reactor has a copy, and broadcasts its own denials once per event loop iteration.
-final class DenialLog: Feature {
+final class DenialLog: IterationFeature {
   /// What was denied. Repetitions within a minute share an entry.
   struct Denial: Equatable {
     /// `auth`, `command`, `key` or `channel`.

@@ -8,7 +8,7 @@ import CycladesTransport
 /// The reactor that has the map's group watches it, passes each revision to the other reactors, and
 /// then broadcasts its number. That tells a node that made a change when all nodes enforce it, and
 /// a node that has just started which revision it must reach.
-final class StoredUsersWatcher: Feature {
+final class StoredUsersWatcher: IterationFeature {
   private(set) var users = StoredUsers()
   /// Whether `users` includes every change from before this node started.
   private(set) var isCurrent: Bool

@@ -9,7 +9,7 @@ import CycladesTransport
 /// A command waits either for its turn in its shard's queues (``QueuedPops``), or for any change of
 /// its keys in this node's replica (``BlockedPops``, ``SpreadPops``). ``BlockedPop`` explains how no
 /// element is lost.
-final class Blocking: Feature, BlockingHandler {
+final class Blocking: IterationFeature, BlockingHandler {
   /// Called after an element that was popped for a departed client has been restored.
   var onRestored: (() -> Void)?
 

@@ -6,7 +6,7 @@ import Logging
 
 /// Enforces `maxmemory` and the disk reserve: measures the shards, evicts keys, and has commands
 /// wait or be refused.
-final class MemoryManager: Feature {
+final class MemoryManager: IterationFeature {
   private let cluster: ClusterView
   private let statistics: Statistics
   private let admission: Admission

@@ -14,7 +14,7 @@ import CycladesTransport
 /// | NoticeKind u8 | 1 |              a lease on those of all nodes
 /// | NoticeKind u8 | 2 | line ... |   commands
 /// ```
-final class CommandFeed: Feature {
+final class CommandFeed: IterationFeature {
   private enum Form: UInt8 {
     case nodeLease, clusterLease, lines
   }

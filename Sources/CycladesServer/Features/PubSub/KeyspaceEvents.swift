@@ -31,7 +31,7 @@ protocol KeyChangeObserver: AnyObject {
 ///
 /// As in Redis, delivery is at most once: the events of a leader's last entries may be lost with
 /// it.
-final class KeyspaceEvents: Feature {
+final class KeyspaceEvents: IterationFeature {
   var config: KeyspaceEventConfig {
     didSet { if config.kinds != oldValue.kinds { sweptAt = nil } }
   }

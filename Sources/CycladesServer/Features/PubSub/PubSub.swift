@@ -7,7 +7,7 @@ import CycladesTransport
 ///
 /// Every message is broadcast to all nodes, and each delivers it to its own subscribers. So a
 /// client may subscribe and publish at any node.
-final class PubSub: Feature {
+final class PubSub: IterationFeature {
   let journal = SubscriptionJournal()
 
   private let clients: Clients

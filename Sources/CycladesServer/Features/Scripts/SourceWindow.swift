@@ -6,7 +6,7 @@ import DequeModule
 ///
 /// A hundred bytes of EVALSHA can stand for hundreds of kilobytes. Clients cannot know that, so
 /// their calls wait here before the shard would refuse them as overloaded.
-final class SourceWindow: Feature {
+final class SourceWindow: IterationFeature {
   private struct Call {
     weak var client: ClientConnection?
     let sequence: UInt64

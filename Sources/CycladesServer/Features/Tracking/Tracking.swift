@@ -19,7 +19,7 @@ import CycladesTransport
 ///    clients once a second.
 ///  - All keys when a replica is replaced, when slots move, and when a shard has had no known
 ///    leader for a while, because the other nodes may have elected one.
-final class Tracking: Feature, KeyChangeObserver {
+final class Tracking: IterationFeature, KeyChangeObserver {
   /// A shard as the source of invalidations.
   private struct Source {
     var replica: ObjectIdentifier?

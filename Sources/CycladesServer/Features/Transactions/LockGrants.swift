@@ -9,7 +9,7 @@ import CycladesTransport
 /// ```
 /// | NoticeKind u8 | LockGrant |
 /// ```
-final class LockGrants: Feature {
+final class LockGrants: IterationFeature {
   private let cluster: ClusterView
   private let siblings: Siblings<LockGrants>?
   private let signal = KeyEvents.Signal()
