@@ -101,29 +101,41 @@ class ContentionTest(NodeTest):
         totals = zip(keys, map(int, connect(self.cluster[0]).mget(keys)), strict=True)
         self.assertEqual(sorted(replies), sorted((key, count + 1) for key, total in totals for count in range(total)))
 
+    def logged(self):
+        # The counters are sampled.
+        time.sleep(2)
+        return float(re.search(r"^cyclades_disk_wal_write_bytes_total (\S+)", self.cluster[0].text("/metrics"), re.MULTILINE)[1])
+
     def test_logged_bytes(self):
         client = connect(self.cluster[0])
         client.rpush("list", *range(40))
         client.mset({f"value{number}": bytes(20_000) for number in range(40)})
-
-        def logged():
-            # The counters are sampled.
-            time.sleep(2)
-            return float(re.search(r"^cyclades_disk_wal_write_bytes_total (\S+)", self.cluster[0].text("/metrics"), re.MULTILINE)[1])
-
-        before = logged()
+        before = self.logged()
         replies = client.pipeline().incr("a").execute_command("SORT_RO", "list", "GET", "value*").execute()
         self.assertEqual([len(value) for value in replies[1]], [20_000] * 40)
         client.eval("redis.call('INCR', 'a') redis.call('SET', 'b', ARGV[1])", 0, bytes(900_000))
-        self.assertLess(logged() - before, 1_500_000)
+        self.assertLess(self.logged() - before, 1_500_000)
 
-        # Only its first call shows that it leaves the shard of its key.
-        source = "redis.call('INCR', KEYS[1]) redis.call('SET', 'b', ARGV[1])"
-        client.eval(source, 1, "a", bytes(100_000))
-        before = logged()
-        client.eval(source, 1, "a", bytes(450_000))
-        client.register_script(source)(["a"], [bytes(450_000)])
-        self.assertLess(logged() - before, 1_300_000)
+    def test_argument_is_logged_once(self):
+        """Also in the first call of a script that leaves its shard, and after a call that happens to stay."""
+        client, value = connect(self.cluster[0]), bytes(900_000)
+        source = "if redis.call('INCR', KEYS[1]) > 0 then return redis.call('SET', ARGV[1], ARGV[2]) end"
+        before = self.logged()
+        for count, target in enumerate(["b", "{a}b", "b", "{a}b", "{a}c", "{a}d"], 1):
+            self.assertEqual(client.register_script(source)(["a"], [target, value]), b"OK")
+            self.assertEqual((client.get(target), int(client.get("a"))), (value, count))
+            logged = self.logged()
+            self.assertLess(logged - before, 1_500_000, target)
+            before = logged
+
+    def test_long_script_with_large_argument(self):
+        """It would time out at its coordinator, so even its first call must end up in its shard."""
+        client, fields = connect(self.cluster[0]), [f"field{number}" for number in range(200_000)]
+        writes = "for field in ARGV[1]:gmatch('%S+') do redis.call('HSET', KEYS[1], field, redis.call('HLEN', KEYS[1])) end"
+        computes = "for i = 1, 20000000 do end"
+        for key, source in ("a", writes), ("b", f"{computes} {writes}"):
+            client.eval(source, 1, key, " ".join(fields))
+            self.assertEqual(client.hget(key, fields[-1]), b"199999")
 
     def test_no_majority(self):
         clients = self.crowd(300, TAKE)

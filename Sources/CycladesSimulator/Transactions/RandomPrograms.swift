@@ -51,6 +51,9 @@ struct RandomPrograms {
   private static let followsChain =
     "local at, n = 1, 0 while at do at = redis.call('GETDEL', 'link' .. at) n = n + 1 end return n"
 
+  private static let storesArgument =
+    "for i = 1, ARGV[1] do redis.call('APPEND', KEYS[1], redis.call('STRLEN', KEYS[1]) % 10) end return redis.call('GETSET', ARGV[2], ARGV[3])"
+
   init(seed: UInt64) { random = SplitMix(seed: seed) }
 
   private mutating func command() -> [String] {
@@ -121,6 +124,18 @@ struct RandomPrograms {
     let user = "user\(random.index(below: 8))"
     let keys = [["bucket"], [user], [user, "bucket"]][random.index(below: 3)]
     let commands = [["EVAL", Self.tellsTime, "\(keys.count)"] + keys]
+    return ([pack(commands)], commands)
+  }
+
+  /// A short or a long script with a large argument, which may leave the shard of its key at the end.
+  mutating func nextWithLargeArgument() -> (packed: [[UInt8]], words: [[String]]) {
+    let key = "s\(random.index(below: Self.keysPerType))"
+    let target = random.chance(500) ? key : "s\(random.index(below: Self.keysPerType))"
+    let source = Self.storesArgument + " --\(random.index(below: 3))"
+    let value = String(repeating: "\(random.index(below: 10))", count: 2100)
+    let commands = [
+      ["EVAL", source, "1", key, "\([0, 1, 150][random.index(below: 3)])", target, value]
+    ]
     return ([pack(commands)], commands)
   }
 

@@ -12,7 +12,8 @@ internal import CycladesTransport
 ///
 /// Every fourth seed has many coordinators on two hot keys, and checks that waiting costs neither
 /// attempts nor idle time. Another fourth coordinates as cluster version 6 does. Every eighth has
-/// batches of blind writes, which among themselves must never conflict. Every sixteenth has a ``CrowdCheck``.
+/// batches of blind writes, which among themselves must never conflict. Every sixteenth has a ``CrowdCheck``,
+/// and another sixteenth has scripts with large arguments.
 package final class TransactionSimulation {
   /// A coordinator with one transaction at a time, and its links to the shards.
   private final class Node: TransactionHost {
@@ -59,7 +60,7 @@ package final class TransactionSimulation {
 
   private final class Request {
     enum Kind: Equatable {
-      case transaction, pipeline, batch, chain, crowd, read, time
+      case transaction, pipeline, batch, chain, crowd, read, time, largeArgument
       case loop(runsBefore: Int)
     }
 
@@ -84,6 +85,7 @@ package final class TransactionSimulation {
   private let bug: TransactionBug?
   private let version: ClusterVersion
   private let hasHotKeys: Bool
+  private let hasLargeArguments: Bool
   /// Whether all coordinators pause together, so that recovery finds several open decisions.
   private let pausesAll: Bool
   private var crowd: CrowdCheck?
@@ -141,6 +143,7 @@ package final class TransactionSimulation {
     (self.bug, random, programs) = (bug, SplitMix(seed: seed), RandomPrograms(seed: seed &* 31))
     version = seed % 4 == 3 ? .v6 : .latest
     hasHotKeys = seed % 4 == 0
+    hasLargeArguments = seed % 16 == 1 && Script.isSupported
     if seed % 16 == 9, Script.isSupported { crowd = CrowdCheck() }
     blindRate = seed % 8 != 5 ? 0 : seed % 32 == 5 ? 1000 : 700
     pausesAll = seed % 32 == 13
@@ -226,6 +229,9 @@ package final class TransactionSimulation {
     }
     if hasAllKinds, requestsLeft == 1, faultRate == 0 {
       return Request(programs.chain(count: Self.loopLength, isBuilt: false), .chain)
+    }
+    if hasLargeArguments, random.chance(500) {
+      return Request(programs.nextWithLargeArgument(), .largeArgument)
     }
     if random.chance(blindRate) {
       return Request(programs.nextBlindWrites(includesFirstShard: blindRate == 1000), .batch)
@@ -318,8 +324,8 @@ package final class TransactionSimulation {
         Request(programs.chain(count: Self.loopLength, isBuilt: true), .loop(runsBefore: runs)),
         from: node)
     }
-    if request.kind == .read {
-      notePossibleReplies()
+    if request.kind == .read { notePossibleReplies() }
+    if request.kind == .read || request.kind == .largeArgument {
       return node.coordinator.run(request.program.packed[0], done)
     }
     // As a deferred command, even a read has a decision.

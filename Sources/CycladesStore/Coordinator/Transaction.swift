@@ -11,6 +11,10 @@ final class Transaction {
   var holdsCommit = false
   /// Runs between the votes and the decision.
   var whileLocked: ((@escaping () -> Void) -> Void)?
+  /// False if its shard has already tried it.
+  var mayProbe = false
+  /// Whether it is a script with a large argument that is interactive only in case it leaves its shard.
+  var isProbing = false
 
   // What each attempt leaves to the next.
   var hints = TransactionPlan.Hints()
@@ -32,6 +36,7 @@ final class Transaction {
   private var isInteractive = false
   private var mayGroup = true
   private var spansShards = false
+  private var staysInShard = false
   /// The signatures under which others can join it.
   private var openSignatures: [UInt64] = []
 
@@ -52,6 +57,7 @@ final class Transaction {
       hints.contended = shard
       plan = makePlan() ?? plan
     }
+    if exchange(&mayProbe, with: false) { predictShards(plan) }
     isInteractive = isInteractive || needsCalls(plan) || isExpectedToNeedCalls(plan)
     retries.hotKeyCandidates = plan.hotKeyCandidates
     spansShards = plan.parts.count > 1
@@ -106,10 +112,30 @@ final class Transaction {
   /// Goes on after an attempt that loans could not serve.
   func attemptWithCalls() {
     isInteractive = true
+    isProbing = false
     coordinator.predictions.noteInteractive(program, coordinator.list)
     guard turn == nil else { return attempt() }
     retries.leaveQueues()
     start()
+  }
+
+  /// Goes on after a probe that has not left its shard, where a long script runs much faster.
+  func attemptInShard() {
+    coordinator.predictions.note(shardCount: 1, ofLarge: program, coordinator.list)
+    isProbing = false
+    isInteractive = false
+    staysInShard = true
+    attempt()
+  }
+
+  private func predictShards(_ plan: TransactionPlan) {
+    guard plan.parts.count == 1, !plan.uses.isEmpty, program.session == nil,
+      program.commands.contains(where: hasLargeScriptArgument),
+      let digest = Predictions.digest(of: program, coordinator.list)
+    else { return }
+    let leavesShard = coordinator.predictions.leavesShard[digest]
+    isProbing = leavesShard == nil
+    staysInShard = leavesShard == false
   }
 
   /// Whether others have found out meanwhile that loans will not serve it.
@@ -137,7 +163,8 @@ final class Transaction {
       || program.form == .multi
         && program.commands.contains { PackedCommand.command(of: $0)?.scope == .scan }
       || version.has(.unloggedLoans) && plan.hasLoans && plan.combinesForRead
-      || version.has(.retainedCalls) && program.commands.contains(where: hasLargeScriptArgument)
+      || version.has(.retainedCalls) && !staysInShard
+        && program.commands.contains(where: hasLargeScriptArgument)
   }
 
   private func hasLargeScriptArgument(_ packed: [UInt8]) -> Bool {
@@ -184,7 +211,7 @@ final class Transaction {
   }
 
   private var isGroupable: Bool {
-    mayGroup && (isInteractive || spansShards) && mayUseCalls && retries.hasQueues
+    mayGroup && !isProbing && (isInteractive || spansShards) && mayUseCalls && retries.hasQueues
       && TransactionGroup.admits(program, coordinator.list)
   }
 

@@ -157,6 +157,7 @@ package final class TransactionCoordinator {
     if let scan = SpanningScan(program, retries, done) { return scan.start() }
     let transaction = Transaction(program, retries, done)
     transaction.late = late
+    transaction.mayProbe = shard == nil
     if program.hasScripts { return admission.enter(transaction) }
     guard program.isPlainRead, shard == nil, !needsUpload(packed.count) else {
       return transaction.start()
@@ -176,9 +177,9 @@ package final class TransactionCoordinator {
     PipelineBatcher.runAlone(pipeline.commands.bytes, Retries(self, mayWait: mayWait), done)
   }
 
-  /// Whether a script has used several shards in its last call here with a large argument.
-  package func expectsSeveralShards(ofScript digest: UInt64) -> Bool {
-    predictions.spanningScripts.contains(digest)
+  /// Whether a script has used several shards in its calls with a large argument; `nil` if unknown.
+  package func expectsSeveralShards(ofScript digest: UInt64) -> Bool? {
+    predictions.leavesShard[digest]
   }
 
   /// A blocking command with only one of its keys; `nil` if it needs two, as BLMOVE does.

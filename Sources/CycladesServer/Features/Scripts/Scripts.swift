@@ -98,7 +98,8 @@ final class Scripts {
     if !cluster.isUnsharded, client.port == .plain, hasLargeArgument(arguments),
       cluster.table.shards.count > 1, cluster.version.has(.retainedCalls),
       arguments.integer(2) == 0
-        || cluster.coordinator.expectsSeveralShards(ofScript: call.source.digest)
+        || cluster.coordinator.expectsSeveralShards(ofScript: call.source.digest) ?? !command
+          .isReadOnly
     {
       destination = .severalShards
     }

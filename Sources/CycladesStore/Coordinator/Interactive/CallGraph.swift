@@ -53,7 +53,9 @@ final class CallGraph {
   private var nodes: [Node] = []
   private var indices: [Identity: Int] = [:]
   private var histories: [Int: History] = [:]
-  private var (run, ordinal) = (0, 0)
+  /// The number of the current run, from 1.
+  private(set) var run = 0
+  private var ordinal = 0
   /// The nodes that the last run has added.
   private var recent = 0..<0
   /// By shard, the keys of all calls.
@@ -82,6 +84,8 @@ final class CallGraph {
     missedKeys = [[:]]
     (histories, ordinal, missCount, recentHitCount) = ([:], 0, 0, 0)
   }
+
+  func hasCalls(outside shard: Int) -> Bool { footprints.keys.contains { $0 != shard } }
 
   func endProgram() { missedKeys.append([:]) }
 

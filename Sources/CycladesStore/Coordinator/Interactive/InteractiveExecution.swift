@@ -29,6 +29,8 @@ final class InteractiveExecution {
   private static let renewalInterval = Duration.milliseconds(250)
   /// It covers the next run, which may make nine times the calls.
   private static let lockTimePerCall = Duration.microseconds(200)
+  private static let probeRunsMax = 4
+  private static let probeCallsMax = 256
 
   private var program: TransactionProgram { transaction.program }
   private var coordinator: TransactionCoordinator { transaction.coordinator }
@@ -57,15 +59,22 @@ final class InteractiveExecution {
     coordinator.counters.programRuns += 1
     copies.run(until: deadline) { [self] in
       ProgramRun(graph, splitter, attempt, copies, clock).run(
-        [program] + (transaction.group?.members.map(\.program) ?? []), room: room)
+        [program] + (transaction.group?.members.map(\.program) ?? []), room: room,
+        isProbe: transaction.isProbing)
     } then: { [self] ending in
       extendLockTimeout()
+      let wasProbing = transaction.isProbing
+      if graph.hasCalls(outside: attempt.home) { transaction.isProbing = false }
       if let transfer = splitter.transfer { return start(transfer) }
       switch ending {
       case .executed(let replies) where agreedTime != nil:
         transaction.group?.replies = Array(replies.dropFirst())
         clock.advanceIfBehind() ? advance() : decide(replies[0], isRejected: false)
+      // It may have reached only the lower limits of a probe.
+      case .rejected where agreedTime != nil && wasProbing:
+        transaction.isProbing ? moveToShard() : advance()
       case .rejected(let reply) where agreedTime != nil: decide(reply, isRejected: true)
+      case _ where transaction.isProbing && isLongProbe: moveToShard()
       case _ where coordinator.host?.now ?? deadline >= deadline:
         let error =
           "-TRYAGAIN the calls across shards have taken longer than --request-timeout; not executed\r\n"
@@ -76,6 +85,15 @@ final class InteractiveExecution {
         prepare(trials)
       }
     }
+  }
+
+  private var isLongProbe: Bool {
+    graph.run > Self.probeRunsMax || graph.callCount > Self.probeCallsMax
+  }
+
+  private func moveToShard() {
+    attempt.release()
+    transaction.attemptInShard()
   }
 
   /// No renewal is sent during a run. The cap limits how long a dead coordinator's locks stay.

@@ -8,8 +8,8 @@ final class Predictions {
   /// For how many more runs a program is expected to be interactive.
   private var programs: [UInt64: Int] = [:]
 
-  /// The digests of scripts with large arguments that have used several shards.
-  private(set) var spanningScripts: Set<UInt64> = []
+  /// By digest, whether a script with a large argument leaves the shard of its declared keys.
+  private(set) var leavesShard: [UInt64: Bool] = [:]
 
   private static let countMax = 4096
   private static let replyBytesMax = 256
@@ -60,15 +60,21 @@ final class Predictions {
     return left > 1
   }
 
-  func note(shardCount: Int, ofLarge program: TransactionProgram, _ list: ArgumentList) {
+  /// The digest of a program that is one script.
+  static func digest(of program: TransactionProgram, _ list: ArgumentList) -> UInt64? {
+    guard program.form == .command else { return nil }
     // A call by name or by digest has its source in the context.
-    guard program.form == .command,
-      let source = UnpackedCommand(program.context, list)?.words.dropFirst(2).first
-        ?? UnpackedCommand(program.commands[0], list)?.words.first
-    else { return }
-    if spanningScripts.count >= Self.countMax { spanningScripts = [] }
-    let digest = StoredScripts.digest(of: source.rawSpan)
-    if shardCount > 1 { spanningScripts.insert(digest) } else { spanningScripts.remove(digest) }
+    let source =
+      UnpackedCommand(program.context, list)?.words.dropFirst(2).first
+      ?? UnpackedCommand(program.commands[0], list)?.words.first
+    return source.map { StoredScripts.digest(of: $0.rawSpan) }
+  }
+
+  func note(shardCount: Int, ofLarge program: TransactionProgram, _ list: ArgumentList) {
+    guard let digest = Self.digest(of: program, list) else { return }
+    if leavesShard.count >= Self.countMax { leavesShard = [:] }
+    // The keys of one call may share a shard by chance.
+    leavesShard[digest] = shardCount > 1 ? true : leavesShard[digest] == true ? nil : false
   }
 
   func noteServedByLoans(_ program: TransactionProgram, _ list: ArgumentList) {

@@ -26,6 +26,8 @@ final class ProgramRun: CallRouter {
 
   /// The guesses of a run, besides a multiple of those that have proved useful.
   private static let guessesMin = 64
+  /// The script steps of a probe, besides one for each byte of its arguments.
+  private static let probeStepsMin: UInt64 = 5_000_000
   private static let graphBytesMax = 1 << 30
   private static let time = Command.named(Array("time".utf8).rawSpan)!
 
@@ -44,7 +46,7 @@ final class ProgramRun: CallRouter {
 
   var isGuessing: Bool { graph.missCount > 0 || splitter.transfer != nil }
 
-  func run(_ programs: [TransactionProgram], room: Int) -> Ending {
+  func run(_ programs: [TransactionProgram], room: Int, isProbe: Bool) -> Ending {
     guard watchesHold(programs[0].watched) else {
       var reply = Reply()
       reply.appendNullArray(programs[0].isRESP3 ? .v3 : .v2)
@@ -60,6 +62,9 @@ final class ProgramRun: CallRouter {
     if programs.count > 1 {
       scripts.shard.scripts.limits.steps = TransactionGroup.stepsMax
       bytesMax = TransactionGroup.callBytesMax
+    } else if isProbe {
+      let steps = Self.probeStepsMin + UInt64(programs[0].byteCount)
+      scripts.shard.scripts.limits.steps = min(scripts.shard.scripts.limits.steps, steps)
     }
     scripts.shard.scope.router = self
     _ = scripts.shard.beginCheckpoint()
