@@ -49,12 +49,13 @@ final class OpenAttempt {
 
   /// Collects the votes of some shards, in the same order.
   func prepare(
-    _ steps: [(shard: Int, step: Prepare)], _ next: @escaping ([Result<Vote, StepError>]) -> Void
+    _ steps: [(shard: Int, step: Prepare)], abandons: ((Set<Int>) -> Bool)?,
+    _ next: @escaping ([Result<Vote, StepError>]) -> Void
   ) {
     transaction.visited.reserveCapacity(steps.count)
     transaction.visited.formUnion(steps.lazy.map(\.shard))
     lastSlots.reserveCapacity(steps.count)
-    coordinator.send(steps, each: count, next)
+    coordinator.send(steps, abandons: abandons, each: count, next)
   }
 
   private func count(_ shard: Int, _ vote: Vote) {
@@ -78,6 +79,7 @@ final class OpenAttempt {
     } _: { [self] result in
       switch result {
       case .success(let verdict):
+        coordinator.lastDecision = coordinator.host.map { (home, $0.now) }
         commit(verdict, conclusion)
         transaction.finish(.executed(reply(verdict.replies)), hasCommitted: true)
       case .failure(.unanswered(.unknown)):
@@ -134,12 +136,26 @@ final class OpenAttempt {
     case .moved: transaction.hints = .init(discovered: transaction.hints.discovered)
     default: break
     }
-    release(keepingClaims: error == .conflict)
-    transaction.retries.schedule(after: error, waitingFor: needs) { [transaction] in
+    let watched = error == .conflict ? wholeShardsToWatch(needs) : nil
+    release(keepingClaims: error == .conflict && watched == nil)
+    transaction.retries.schedule(after: error, waitingFor: { watched ?? needs() }) {
+      [transaction] in
       transaction.attempt()
     } timedOut: { [self, failure] in
       abort(failure)
     }
+  }
+
+  /// A place in line for whole shards would stall all their keys for as long as the longest queue takes.
+  /// So such a transaction first only watches the queues, until it is the oldest.
+  private func wholeShardsToWatch(_ needs: () -> [Int: LockNeed]) -> [Int: LockNeed]? {
+    guard transaction.program.form != .pipeline, transaction.retries.hasQueues,
+      !transaction.hasWatched
+    else { return nil }
+    let needs = needs()
+    transaction.hasWatched = needs.values.contains { $0.footprint.whole != .unused }
+    return transaction.hasWatched
+      ? needs.mapValues { LockNeed(mode: .watch, footprint: $0.footprint) } : nil
   }
 
   /// Ends the transaction without a commit.
@@ -153,7 +169,7 @@ final class OpenAttempt {
   /// - Parameter done: gets false if a release may still arrive, and so undo that prepare.
   func yield(_ shards: [Int], _ done: @escaping (Bool) -> Void) {
     let step = Release(id: id, ticket: header.ticket, keepsClaim: true)
-    coordinator.send(shards.map { ($0, step) }) { [self] shard, _ in
+    coordinator.send(shards.map { ($0, step) }, abandons: nil) { [self] shard, _ in
       lastSlots[shard] = nil
     } _: {
       done(StepError.gravest(in: $0) == nil)

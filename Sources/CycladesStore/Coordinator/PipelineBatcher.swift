@@ -38,8 +38,52 @@ final class PipelineBatcher {
     var members: [Member] = []
     /// The timeout of its members.
     let retries: Retries
+    /// Once it is to be split, whether each member has a blocked key.
+    var blocked: [Bool]?
 
     init(_ retries: Retries) { self.retries = retries }
+
+    /// A batch of the members at some positions.
+    func part(where isIncluded: (Int) -> Bool) -> Batch {
+      let (part, all) = (Batch(retries), commands.bytes)
+      var offset = 0
+      for (index, member) in members.enumerated() {
+        defer { offset += member.byteCount }
+        guard isIncluded(index) else { continue }
+        part.members.append(member)
+        part.commands.append(all.rawSpan.extracting(offset..<offset + member.byteCount))
+      }
+      return part
+    }
+
+    /// The retries of its transaction, which ends early if only some members are blocked.
+    func makeRetries(partOf whole: Retries? = nil) -> Retries {
+      let own = Retries(batchOf: retries, partOf: whole)
+      if members.count > 1 { own.splits = noteBlocked }
+      return own
+    }
+
+    private func noteBlocked(_ isBlocked: (RawSpan) -> Bool) -> Bool {
+      let (all, list) = (commands.bytes, retries.coordinator.list)
+      var found = [Bool](repeating: false, count: members.count)
+      var offset = 0
+      for (index, member) in members.enumerated() {
+        defer { offset += member.byteCount }
+        _ = SizedItems.forEach(all.rawSpan.extracting(offset..<offset + member.byteCount)) { item in
+          let bytes = PackedCommand.unwrapped(item)
+          guard let header = PackedCommand.decode(bytes, into: list),
+            let command = Command.coded(header.code)
+          else { return }
+          let arguments = Arguments(bytes, list)
+          for position in command.keyPositions(ofPacked: arguments)
+          where isBlocked(arguments[position]) {
+            found[index] = true
+          }
+        }
+      }
+      blocked = found.contains(true) && found.contains(false) ? found : nil
+      return blocked != nil
+    }
 
     var program: TransactionProgram {
       TransactionProgram(
@@ -120,7 +164,7 @@ final class PipelineBatcher {
     let wait = min(max(lane.duration * 3, Self.waits.lowerBound), Self.waits.upperBound)
     coordinator.host?.schedule(after: wait, next)
     let program = batch.program
-    let retries = Retries(batchOf: batch.retries)
+    let retries = batch.makeRetries()
     let done: ValidatedRead.Completion = { [self] result, stale in
       lane.duration = (coordinator.host?.now ?? startedAt) - startedAt
       if let host = coordinator.host,
@@ -129,7 +173,7 @@ final class PipelineBatcher {
       {
         host.schedule(after: delay) { self.flush(coordinator) }
       }
-      complete(batch, result, stale: stale)
+      complete(batch, retries, result, stale: stale)
       next()
     }
     if lane === reads { return ValidatedRead(program, retries, done).attempt() }
@@ -139,7 +183,9 @@ final class PipelineBatcher {
     transaction.start()
   }
 
-  private func complete(_ batch: Batch, _ result: TransactionResult?, stale: [Bool] = []) {
+  private func complete(
+    _ batch: Batch, _ retries: Retries, _ result: TransactionResult?, stale: [Bool] = []
+  ) {
     switch result {
     case .executed(let replies): distribute(replies, of: batch, stale: stale[...])
     case .failed(.unknown),
@@ -147,20 +193,18 @@ final class PipelineBatcher {
       for member in batch.members { member.done(result!, 0..<0) }
     case _ where batch.members.count == 1:
       Self.runAlone(batch.commands.bytes, Retries(within: batch.retries), batch.members[0].done)
-    default: bisect(batch)
+    default: split(batch, retries)
     }
   }
 
-  /// One pipeline's stalled key or long reply must not fail the others, nor cost each a transaction.
-  private func bisect(_ batch: Batch) {
-    let middle = batch.members.count / 2
-    var rest = batch.commands.bytes[...]
-    for members in [batch.members[..<middle], batch.members[middle...]] {
-      let half = Batch(batch.retries)
-      half.members = Array(members)
-      half.commands.append(contentsOf: rest.prefix(members.reduce(0) { $0 + $1.byteCount }))
-      rest = rest.dropFirst(half.commands.byteCount)
-      Transaction(half.program, Retries(batchOf: batch.retries)) { self.complete(half, $0) }.start()
+  /// One pipeline's blocked key or long reply must not fail the others, nor cost each a transaction. If it
+  /// is unknown which they are, the batch is halved.
+  private func split(_ batch: Batch, _ whole: Retries) {
+    let sides = batch.blocked ?? batch.members.indices.map { $0 >= batch.members.count / 2 }
+    for side in [false, true] {
+      let part = batch.part { sides[$0] == side }
+      let retries = part.makeRetries(partOf: batch.blocked == nil ? nil : whole)
+      Transaction(part.program, retries) { self.complete(part, retries, $0) }.start()
     }
   }
 

@@ -32,8 +32,16 @@ final class PlannedExecution {
 
   func start() {
     guard let host = coordinator.host else { return }
-    plan.parts.allSatisfy { host.isReachable($0.shard) }
-      ? prepare(participants) : retry(after: .unreachable)
+    guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else {
+      return retry(after: .unreachable)
+    }
+    guard let abandons = transaction.retries.abandons, plan.parts.count > 1,
+      !transaction.retries.hasWaited, !coordinator.hasJustDecided(plan.home)
+    else { return prepare(participants) }
+    // A home that is down would leave the keys of all clients of a batch locked.
+    coordinator.send([(plan.home, Measure())], abandons: abandons) { [self] results in
+      if let error = results[0].error { retry(after: error) } else { prepare(participants) }
+    }
   }
 
   private func prepare(_ voters: [Int]) {
@@ -46,7 +54,8 @@ final class PlannedExecution {
       step.isOrdered = plan.isOrdered
       return (shard, step)
     }
-    attempt.prepare(steps) { [self] in count($0, of: voters) }
+    attempt.prepare(steps, abandons: transaction.retries.abandons) { [self] in count($0, of: voters)
+    }
   }
 
   private func count(_ results: [Result<Vote, StepError>], of voters: [Int]) {

@@ -3,10 +3,16 @@ internal import CycladesTransport
 
 /// The priority, the waits and the timeout of one transaction or deferred command.
 final class Retries {
+  /// Gets a test of whether a key is blocked. Returns true if the batch is to end, so that
+  /// the clients without such keys go on alone.
+  typealias Splitter = (_ isBlocked: (RawSpan) -> Bool) -> Bool
+
   let coordinator: TransactionCoordinator
   private(set) var ticket: Ticket
   /// The keys that its waits make hot.
   var hotKeyCandidates: [UInt64] = []
+  /// Set for a batch of several clients.
+  var splits: Splitter?
   private(set) var count = 0
   /// Whether it has met a lock.
   private(set) var hasWaited = false
@@ -39,9 +45,21 @@ final class Retries {
   }
 
   /// The retries of a batch. It waits in line for as long as its members may, but not for a stalled lock.
-  convenience init(batchOf members: Retries) {
+  ///
+  /// - Parameter whole: the retries of the batch that it is a part of, whose age it keeps.
+  convenience init(batchOf members: Retries, partOf whole: Retries? = nil) {
     self.init(members.coordinator, mayWait: false)
+    if let whole { ticket.time = whole.ticket.time }
     if hasQueues { queueDeadline = members.deadline }
+  }
+
+  /// The same as `splits`, for shards that are silent.
+  var abandons: ((Set<Int>) -> Bool)? {
+    guard let splits else { return nil }
+    return { [coordinator] silent in
+      guard let table = coordinator.host?.table else { return false }
+      return splits { silent.contains(table.shard(of: $0)) }
+    }
   }
 
   var hasQueues: Bool { coordinator.host?.version.has(.lockQueues) == true }
@@ -108,7 +126,8 @@ final class Retries {
     queues.formUnion(needs.keys)
     hasWaited = true
     LockWait(
-      ticket, for: needs, until: queueDeadline ?? deadline, expectsStall: expectsStall, coordinator
+      ticket, for: needs, until: queueDeadline ?? deadline, expectsStall: expectsStall,
+      splits: patience == nil ? splits : nil, coordinator
     ) { [self] ending in
       if case .stalled = ending { return mayWait || patience != nil ? attempt() : timedOut() }
       guard case .ready(let contendedCount) = ending else {

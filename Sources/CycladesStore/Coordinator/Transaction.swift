@@ -23,6 +23,7 @@ final class Transaction {
   /// The shards that may have a lock or a claim of this transaction.
   var visited: Set<Int> = []
   var refusedDecisionCount = 0
+  var hasWatched = false
   /// The keys that its calls were to write in the shards where they have met a lock.
   var contendedKeys: [UInt64] = []
   /// A hash of its keys that have met a stalled lock or a silent shard, or 0. Only transactions with the
@@ -162,9 +163,16 @@ final class Transaction {
     return program.reassignment?.isMerge == false
       || program.form == .multi
         && program.commands.contains { PackedCommand.command(of: $0)?.scope == .scan }
-      || version.has(.unloggedLoans) && plan.hasLoans && plan.combinesForRead
+      || version.has(.unloggedLoans) && plan.hasLoans && (plan.combinesForRead || isShortOfSpace)
       || version.has(.retainedCalls) && !staysInShard
         && program.commands.contains(where: hasLargeScriptArgument)
+  }
+
+  /// Whether it is a script that may only read or delete, because memory or a disk is full.
+  private var isShortOfSpace: Bool {
+    program.commands.contains {
+      PackedCommand.decode($0.rawSpan, into: coordinator.list)?.isShortOfMemory == true
+    }
   }
 
   private func hasLargeScriptArgument(_ packed: [UInt8]) -> Bool {

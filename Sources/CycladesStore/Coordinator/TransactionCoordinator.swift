@@ -106,6 +106,9 @@ package final class TransactionCoordinator {
   var lockWaits: [TransactionID: LockWait] = [:]
   /// Decisions whose commits go with the next step, and so share its log entries.
   var heldCommits: [(id: TransactionID, verdict: Verdict, home: Int)] = []
+  var lastDecision: (home: Int, at: Instant)?
+  /// The shards that have left a shared attempt waiting, and have not answered since.
+  private var silentShards: Set<Int> = []
   private let entryBytesMax = Knobs.current.entryBytesMax
   /// A script with a larger argument runs at its coordinator, so that only the call that writes it is logged.
   package let largeArgumentBytes = 2 * Knobs.current.inlineValueBytesMax
@@ -116,6 +119,10 @@ package final class TransactionCoordinator {
 
   /// How long `forget` waits for another step to its shard, whose log entry it would share.
   private static let forgetDelay = Duration.milliseconds(200)
+  /// After so long the other participants of an attempt begin to abort it anyway.
+  static let silenceMax = Duration.seconds(1)
+  /// Longer than the pause between the batches of busy clients; see ``ClientWave``.
+  private static let recentDecisionAge = Duration.milliseconds(30)
 
   /// - Parameter id: random, so that no other coordinator ever has it.
   package init(
@@ -271,6 +278,7 @@ package final class TransactionCoordinator {
       late: late.map { late in { late(decode($0)) } }
     ) { [self] outcome, reply in
       guard outcome == .done else { return done(.failure(.unanswered(outcome))) }
+      if !silentShards.isEmpty { silentShards.remove(shard) }
       let result = decode(reply) ?? .failure(.malformed)
       if case .failure(.moved(let patterns)) = result { host?.refreshTable(keeping: patterns) }
       done(result)
@@ -284,22 +292,52 @@ package final class TransactionCoordinator {
   }
 
   /// Submits a step to each of some shards, and collects the results in the same order.
+  ///
+  /// - Parameter abandons: whether to stop waiting for some silent shards, which then are `unreachable`.
   func send<Step: Version6Step>(
-    _ steps: [(shard: Int, step: Step)], each: ((Int, Step.Answer) -> Void)? = nil,
+    _ steps: [(shard: Int, step: Step)], abandons: ((Set<Int>) -> Bool)? = nil,
+    each: ((Int, Step.Answer) -> Void)? = nil,
     _ done: @escaping ([Result<Step.Answer, StepError>]) -> Void
   ) {
     if steps.isEmpty { return done([]) }
+    if !silentShards.isEmpty, let abandons {
+      let silent = silentShards.intersection(steps.map(\.shard))
+      if !silent.isEmpty, abandons(silent) {
+        return done(steps.map { .failure(silent.contains($0.shard) ? .unreachable : .aborted) })
+      }
+    }
     var results = [Result<Step.Answer, StepError>](
-      repeating: .failure(.aborted), count: steps.count)
+      repeating: .failure(.unreachable), count: steps.count)
     var left = steps.count
+    // The timer must not keep the steps of a finished round alive.
+    var checkSilence: (() -> Void)?
+    if let abandons {
+      checkSilence = { [self] in
+        let silent = Set(zip(steps, results).filter { $1.error == .unreachable }.map(\.0.shard))
+        silentShards.formUnion(silent)
+        guard abandons(silent) else { return }
+        left = 0
+        done(results)
+      }
+      host?.schedule(after: Self.silenceMax) { checkSilence.take()?() }
+    }
     for (index, (shard, step)) in steps.enumerated() {
       send(step, to: shard) {
+        guard left > 0 else { return }
         results[index] = $0
         if let each, case .success(let answer) = $0 { each(shard, answer) }
         left -= 1
-        if left == 0 { done(results) }
+        guard left == 0 else { return }
+        checkSilence = nil
+        done(results)
       }
     }
+  }
+
+  /// Whether a shard's last decision is so recent that it is probably still up.
+  func hasJustDecided(_ home: Int) -> Bool {
+    guard let lastDecision, let now = host?.now else { return false }
+    return lastDecision.home == home && now - lastDecision.at < Self.recentDecisionAge
   }
 
   func sendHeldCommits() {

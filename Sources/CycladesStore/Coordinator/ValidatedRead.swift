@@ -116,7 +116,8 @@ final class ValidatedRead {
   private func ask(
     _ plan: TransactionPlan, _ reads: [ShareRead], _ next: @escaping ([ShareRead.Answer]) -> Void
   ) {
-    retries.coordinator.send(zip(plan.parts, reads).map { ($0.shard, $1) }) { [self] results in
+    let steps = zip(plan.parts, reads).map { (shard: $0.shard, step: $1) }
+    retries.coordinator.send(steps, abandons: retries.abandons) { [self] results in
       for case (let part, .failure(.pendingWrites(let slot))) in zip(plan.parts, results) {
         horizons[part.shard] = horizons[part.shard] ?? slot
       }

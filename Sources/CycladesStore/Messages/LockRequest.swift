@@ -11,6 +11,8 @@ struct LockNeed {
     case extend
     /// It is a batch that holds its locks in other shards.
     case resume
+    /// It waits until no older waiter needs them, and holds up nobody.
+    case watch
   }
 
   var mode = Mode.lock
@@ -27,6 +29,8 @@ struct LockRequest: TransactionStep {
     case join, renew, leave
     /// Asks whether a batch that has locks here is `blocking`.
     case check
+    /// Renews, and asks which of its keys are blocked.
+    case explain
   }
 
   var action = Action.join
@@ -62,9 +66,11 @@ struct LockReply: FieldRecord {
   var position = Position.absent
   /// Whether it waits for more than the previous transaction of its own coordinator.
   var isContended = false
+  /// After `explain`, those of its keys that are locked or that older waiters need.
+  var blockedKeys: [UInt64] = []
 
   mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
-    try coder.code(&position, &isContended)
+    try coder.code(&position, &isContended, &blockedKeys)
   }
 }
 

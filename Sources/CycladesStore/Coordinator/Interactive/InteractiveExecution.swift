@@ -136,7 +136,9 @@ final class InteractiveExecution {
     guard shards.allSatisfy(host.isReachable) else {
       return retry(after: .unreachable, in: shards.filter { !host.isReachable($0) })
     }
-    attempt.prepare(shards.map { ($0, step(trials[$0]!, in: $0)) }) { [self] results in
+    let steps = shards.map { (shard: $0, step: step(trials[$0]!, in: $0)) }
+    attempt.prepare(steps, abandons: transaction.group == nil ? nil : hasBystanders) {
+      [self] results in
       var left = trials
       for case (let shard, .success(let vote)) in zip(shards, results) {
         graph.record(vote.trial?.results ?? [], of: left.removeValue(forKey: shard)!)
@@ -220,14 +222,24 @@ final class InteractiveExecution {
     transaction.contendedKeys = Array(
       shards.flatMap { needs[$0]?.footprint.writes ?? [] }.prefix(HotKeys.keysMax))
     if error.isLasting {
-      let all = [transaction] + (transaction.group?.members ?? [])
-      for (index, one) in all.enumerated() {
-        let home = one.makePlan().map { Self.home(of: one, $0, attempt.table) }
-        one.stalledKeysHash = graph.missedKeys(of: index, in: shards)
-        if error != .stalled, home.map(shards.contains) == true { one.stalledKeysHash &+= 1 }
-        if shards.isEmpty { one.stalledKeysHash = one.retries.ticket.id.digest }
+      for (one, hash) in stalledKeys(in: shards, areSilent: error != .stalled) {
+        one.stalledKeysHash = shards.isEmpty ? one.retries.ticket.id.digest : hash
       }
     }
     attempt.retry(after: error) { needs }
+  }
+
+  /// For each transaction of the attempt, a hash of what it needs of some shards; 0 if nothing.
+  private func stalledKeys(in shards: [Int], areSilent: Bool) -> [(Transaction, hash: UInt64)] {
+    ([transaction] + (transaction.group?.members ?? [])).enumerated().map { index, one in
+      let home = one.makePlan().map { Self.home(of: one, $0, attempt.table) }
+      let needsHome = areSilent && home.map(shards.contains) == true
+      return (one, graph.missedKeys(of: index, in: shards) &+ (needsHome ? 1 : 0))
+    }
+  }
+
+  /// Whether some members of the group need these shards, and others do not.
+  private func hasBystanders(_ silent: Set<Int>) -> Bool {
+    Set(stalledKeys(in: Array(silent), areSilent: true).map { $0.hash == 0 }).count > 1
   }
 }

@@ -16,6 +16,9 @@ final class LockQueue {
     var holders: [TransactionID]?
     var idleTicks = 0
 
+    /// The other keys of a stalled waiter must be served meanwhile.
+    var holdsUpOthers: Bool { position != .stalled && need.mode != .watch }
+
     init(_ request: LockRequest) {
       ticket = request.ticket
       grant = request.grant
@@ -56,14 +59,29 @@ final class LockQueue {
     if request.action == .check {
       return LockReply(position: isBlocking(request.ticket) ? .blocking : .absent)
     }
-    if request.action != .renew { remove(request.ticket) }
+    if request.action == .join || request.action == .leave { remove(request.ticket) }
     if request.action == .join, waiters.count < Self.countMax { insert(Waiter(request)) }
     guard let waiter = byTicket[request.ticket.id] else { return LockReply() }
     waiter.idleTicks = 0
     if waiters.count <= Self.shortCountMax { update() }
     if waiter.position == .absent { waiter.position = .behind }
+    if waiter.position == .granted { return LockReply(position: .granted) }
     return LockReply(
-      position: waiter.position, isContended: waiter.position != .granted && hasRivals(waiter))
+      position: waiter.position, isContended: hasRivals(waiter),
+      blockedKeys: request.action == .explain ? blockedKeys(of: waiter) : [])
+  }
+
+  private func blockedKeys(of waiter: Waiter) -> [UInt64] {
+    var wanted = LockTable()
+    for older in waiters.prefix(while: { $0 !== waiter }) where older.holdsUpOthers {
+      wanted.add(older.need.footprint)
+    }
+    func isBlocked(_ key: UInt64, isWrite: Bool) -> Bool {
+      wanted.blocks(key, isWrite: isWrite) || store.shard.locks.blocks(key, isWrite: isWrite)
+    }
+    let keys = waiter.need.footprint
+    return keys.writes.filter { isBlocked($0, isWrite: true) }
+      + keys.reads.filter { isBlocked($0, isWrite: false) }
   }
 
   /// Call when locks or claims may have changed.
@@ -123,7 +141,9 @@ final class LockQueue {
   private func isBlocking(_ ticket: Ticket) -> Bool {
     if store.plantedBug == .neverYields { return false }
     let state = store.participant.snapshot()
-    let rivals = waiters.filter { $0.ticket < ticket || $0.need.mode == .extend }
+    let rivals = waiters.filter {
+      $0.need.mode != .watch && $0.ticket < ticket || $0.need.mode == .extend
+    }
     return state.prepared.values.contains { held in
       held.attempt.ticket == ticket
         && (state.isClaimed(held.footprint, before: ticket)
@@ -156,8 +176,7 @@ final class LockQueue {
         grants.append(waiter.grant)
       }
     }
-    // Its other keys must be served meanwhile.
-    if waiter.position == .stalled { return }
+    guard waiter.holdsUpOthers else { return }
     pass.wanted.add(waiter.need.footprint)
     if waiter.need.footprint.orderedBy == nil { pass.exclusive.add(waiter.need.footprint) }
     if waiter.need.mode != .use { pass.toBeLocked.add(waiter.need.footprint) }
@@ -170,6 +189,7 @@ final class LockQueue {
     if store.plantedBug == .grantsAtOnce { return .granted }
     if !pass.stalled.isEmpty, pass.stalled.blocks(keys) { return .stalled }
     switch waiter.need.mode {
+    case .watch: return pass.wanted.blocks(keys) ? .behind : .granted
     case .lock:
       if keys.orderedBy == nil ? pass.wanted.blocks(keys) : pass.exclusive.blocks(keys) {
         return .behind
