@@ -51,6 +51,9 @@ struct RandomPrograms {
   private static let followsChain =
     "local at, n = 1, 0 while at do at = redis.call('GETDEL', 'link' .. at) n = n + 1 end return n"
 
+  /// Its second read depends on the first, and its third needs both keys at once.
+  private static let readsPair =
+    "local a, b = KEYS[1] or ARGV[1], ARGV[#ARGV] local one = redis.call('ZRANGE', a, 0, -1, 'WITHSCORES') return {one, redis.call('ZRANGE', b, 0, #one + 9, 'WITHSCORES'), redis.call('ZINTERCARD', 2, a, b)}"
   private static let storesArgument =
     "for i = 1, ARGV[1] do redis.call('APPEND', KEYS[1], redis.call('STRLEN', KEYS[1]) % 10) end return redis.call('GETSET', ARGV[2], ARGV[3])"
 
@@ -162,7 +165,11 @@ struct RandomPrograms {
       [["SORT_RO", keys[0], "GET", "s*"]],
     ]
     let writes = isRead ? [] : keys.map { ["ZINCRBY", $0, "1", member] }
-    let commands = writes + reads[random.index(below: reads.count)]
+    var commands = writes + reads[random.index(below: reads.count)]
+    if isRead, Script.isSupported, member < "3" {
+      commands = [["EVAL_RO", Self.readsPair, member == "0" ? "0" : "1"] + keys]
+      return ([pack(commands)], commands)
+    }
     return ([pack(commands, isWrapped: false)], commands)
   }
 

@@ -15,8 +15,6 @@ final class CombinedRead {
   private let done: Completion
   private var hints = TransactionPlan.Hints()
 
-  private static let exists = Command.named(Array("exists".utf8).rawSpan)!
-
   init(_ program: TransactionProgram, _ retries: Retries, _ done: @escaping Completion) {
     self.program = program
     self.retries = retries
@@ -65,8 +63,7 @@ final class CombinedRead {
   private func validate(_ plan: TransactionPlan, _ loans: [ShareRead.Answer], reply: [UInt8]) {
     if coordinator.plantedBug == .unvalidatedLoans { return done(.executed(reply)) }
     let reads = zip(plan.parts.dropFirst(), loans).map { part, loan in
-      let probe = Share(
-        commands: PackedCommand.pack(Self.exists, part.share.loans.map(\.key), .v2).encoded)
+      let probe = Share(commands: Loan.probe(of: part.share.loans))
       return (part.shard, ShareRead(share: probe, unchangedSince: loan.slot, onlyValidates: true))
     }
     coordinator.send(reads) { [self] results in

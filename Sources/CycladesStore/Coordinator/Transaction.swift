@@ -163,16 +163,9 @@ final class Transaction {
     return program.reassignment?.isMerge == false
       || program.form == .multi
         && program.commands.contains { PackedCommand.command(of: $0)?.scope == .scan }
-      || version.has(.unloggedLoans) && plan.hasLoans && (plan.combinesForRead || isShortOfSpace)
+      || version.has(.unloggedLoans) && plan.hasLoans && plan.combinesForRead
       || version.has(.retainedCalls) && !staysInShard
         && program.commands.contains(where: hasLargeScriptArgument)
-  }
-
-  /// Whether it is a script that may only read or delete, because memory or a disk is full.
-  private var isShortOfSpace: Bool {
-    program.commands.contains {
-      PackedCommand.decode($0.rawSpan, into: coordinator.list)?.isShortOfMemory == true
-    }
   }
 
   private func hasLargeScriptArgument(_ packed: [UInt8]) -> Bool {

@@ -165,12 +165,17 @@ package final class TransactionCoordinator {
     let transaction = Transaction(program, retries, done)
     transaction.late = late
     transaction.mayProbe = shard == nil
-    if program.hasScripts { return admission.enter(transaction) }
-    guard program.isPlainRead, shard == nil, !needsUpload(packed.count) else {
-      return transaction.start()
+    if program.hasScripts {
+      return OptimisticRead.run(transaction) { [self] in admission.enter(transaction) }
+    }
+    guard shard == nil, !needsUpload(packed.count) else { return transaction.start() }
+    guard program.isPlainRead else {
+      return OptimisticRead.run(transaction, otherwise: transaction.start)
     }
     ValidatedRead(program, retries) { result, stale in
-      if let result, !stale.contains(true) { done(result) } else { transaction.start() }
+      if let result, !stale.contains(true) { return done(result) }
+      result == nil && program.form == .multi
+        ? OptimisticRead.run(transaction, otherwise: transaction.start) : transaction.start()
     }.attempt()
   }
 

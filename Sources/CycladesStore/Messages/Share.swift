@@ -61,6 +61,12 @@ struct Loan: Hashable, FieldRecord {
   static let tooLarge = Array(
     ("-ERR the command would move more than 32 MiB between shards; give its keys the same {tag}, "
       + "or use --keep-together\r\n").utf8)
+  private static let exists = Command.named(Array("exists".utf8).rawSpan)!
+
+  /// A sized command with the keys of some loans, by which a shard validates them.
+  static func probe(of loans: [Loan]) -> [UInt8] {
+    PackedCommand.pack(exists, loans.map(\.key), .v2).encoded
+  }
 
   mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
     try coder.code(&key, &isWritable, &extent, &count)

@@ -90,6 +90,8 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case neverYields
   /// A batch commits with the votes of the shards that it has yielded.
   case keepsYieldedVotes
+  /// A script that reads without locks replies although its keys have changed.
+  case unvalidatedScript
 
   /// Those of interactive transactions and pipelines, which have a simulation of their own.
   package static let interactive = allCases.drop { $0 != .trialDropsLocks }

@@ -112,10 +112,7 @@ final class InteractiveExecution {
 
   /// Shards need only the clock and the subscriber counts.
   private var contextWithoutSources: [UInt8] {
-    let (packed, list) = (program.context, coordinator.list)
-    guard PackedCommand.decode(packed.rawSpan, into: list) != nil,
-      var context = try? ScriptContext(Arguments(packed.rawSpan, list))
-    else { return [] }
+    guard var context = program.scriptContext(coordinator.list) else { return [] }
     (context.sources, context.references, context.digest, context.permissions) = ([], [:], nil, nil)
     return context.wrap([])
   }

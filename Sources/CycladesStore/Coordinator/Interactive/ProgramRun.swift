@@ -1,5 +1,13 @@
 internal import CycladesStateMachine
 
+extension TransactionProgram {
+  func scriptContext(_ list: ArgumentList) -> ScriptContext? {
+    let packed = context
+    guard PackedCommand.decode(packed.rawSpan, into: list) != nil else { return nil }
+    return try? ScriptContext(Arguments(packed.rawSpan, list))
+  }
+}
+
 /// One run of the commands and scripts of a transaction or a group at its coordinator, on the results known so far.
 ///
 /// Where a script needs a reply that is not known, it gets a guess and goes on. So one round trip tries

@@ -208,6 +208,33 @@ final class ContentionTests {
     #expect(clients[0].call("MGET a c") == "12 12")
   }
 
+  @Test(
+    "scripts and transactions that only read log nothing",
+    arguments: [
+      (#"EVAL_RO "return redis.call('SINTERCARD', 2, KEYS[1], KEYS[2])" 2 a b"#, ":1"),
+      (#"EVAL_RO "return redis.call('SCARD', redis.pcall('GET', KEYS[1]))" 1 c"#, ":2"),
+      (#"EVAL_RO "return redis.pcall('SCARD', 'c').err and redis.call('SCARD', 'b')" 0"#, ":3"),
+      ("MULTI; SDIFF a b; GET c; EXEC", "+OK +QUEUED +QUEUED x a"),
+      ("SORT_RO d GET * ALPHA", "a"),
+    ])
+  func readOnly(commands: String, reply: String) {
+    let client = cluster.client(of: 0)
+    client.call("SADD a x y; SADD b y z w; SET c a; RPUSH d c")
+    // The shards then have the script.
+    #expect(client.call(commands) == reply)
+    let count = entries { #expect(client.call(commands) == reply) }
+    #expect(count == 0)
+  }
+
+  @Test(
+    "a read-only script takes locks for what cannot be validated",
+    arguments: ["#redis.call('KEYS', '*')", "#redis.call('TIME')", "redis.call('DBSIZE')"])
+  func readOnlyWithLocks(call: String) {
+    let client = cluster.client(of: 0)
+    client.call("MSET a 1 b 2")
+    #expect(client.call(#"EVAL_RO "return redis.call('GET', 'a') * \#(call)" 2 a b"#) == ":2")
+  }
+
   @Test("a read that combines large keys logs nothing")
   func combinedRead() {
     let client = cluster.client(of: 0)
