@@ -11,7 +11,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from bank import connect
+from bank import ACCOUNTS, connect, load, transfer
 from harness import wait_for
 from nodes import NodeTest
 
@@ -100,6 +100,15 @@ class ContentionTest(NodeTest):
             replies = [reply for own in pool.map(work, range(24)) for reply in own]
         totals = zip(keys, map(int, connect(self.cluster[0]).mget(keys)), strict=True)
         self.assertEqual(sorted(replies), sorted((key, count + 1) for key, total in totals for count in range(total)))
+
+    def test_read_only_scripts(self):
+        """They see whole transfers, both when their keys are validated and when they have to take locks."""
+        source = "local sum = 0 for _, key in ipairs(ARGV) do sum = sum + (redis.call('GET', key) or 0) end return sum"
+        client = connect(self.cluster[0])
+        for pause in 0, 0.02:
+            with load(self.cluster, lambda own, pause=pause: (transfer(own), time.sleep(pause))):
+                self.assertEqual({client.eval_ro(source, 0, *ACCOUNTS) for _ in range(100)}, {0})
+        self.assertTrue(any(client.mget(ACCOUNTS)))
 
     def logged(self):
         # The counters are sampled.
