@@ -81,6 +81,9 @@ def parse_arguments() -> argparse.Namespace:
         "--loads", nargs="+", choices=LOADS, default=list(LOADS), metavar="LOAD", help="of the store: %(choices)s"
     )
     parser.add_argument(
+        "--scenarios", nargs="+", choices=scaling_part.RUNS, default=[], metavar="NAME", help="of scaling: %(choices)s"
+    )
+    parser.add_argument(
         "--rungs",
         nargs="+",
         type=matching_rungs,
@@ -142,6 +145,7 @@ def measure(options: argparse.Namespace) -> Run:
             options.baseline,
             options.ladder.resolve(),
             {name: RUNGS[name].resized(options.keys, options.callers) for names in options.rungs for name in names},
+            distinct(options.scenarios),
         )
         run, started, parts = Run(context(setup, options.machine), [], []), time.monotonic(), distinct(options.only)
         if ladder_part.PART in parts:

@@ -35,6 +35,8 @@ class Setup:
     # The program of the ladder, and the chosen rungs by name.
     ladder: Path = Path()
     rungs: Mapping[str, Rung] = field(default_factory=dict)
+    # Of the part `scaling`; all if empty.
+    scenarios: Sequence[str] = ()
 
 
 @dataclass(frozen=True)

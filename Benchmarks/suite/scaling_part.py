@@ -7,6 +7,7 @@ import json
 import re
 import statistics
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -51,6 +52,14 @@ USUAL = Scenario("", SHARD_COUNTS)
 MANY_SHARDS = Scenario(", up to 16 shards", {3: 1, 12: 16})
 MANY_CLIENTS = Scenario(", 128 clients each", {3: 1, 12: 4}, clients_per_node=128)
 HOT_KEYS = Scenario(", 100 keys", {3: 1, 12: 4}, keys=100)
+# By name, the systems and scenario of each run. The peer's cluster names itself.
+RUNS = {
+    "plain-ports": [(PLAIN, USUAL)],
+    "many-shards": [(PLAIN, MANY_SHARDS)],
+    "many-clients": [(PLAIN, MANY_CLIENTS)],
+    "hot-keys": [(PLAIN, HOT_KEYS)],
+    "cluster-ports": [(ROUTED, USUAL), ("", USUAL)],
+}
 
 
 def segments(first_port: int, count: int) -> int:
@@ -209,7 +218,7 @@ def _workload(name: str, nodes: int, scenario: Scenario) -> str:
 
 def measure(setup: Setup) -> list[Figure]:
     names, figures = [name for name in WORK if name in setup.loads], []
-    runs = [*((PLAIN, one) for one in (USUAL, MANY_SHARDS, MANY_CLIENTS, HOT_KEYS)), (ROUTED, USUAL), ("", USUAL)]
+    runs = [run for name in setup.scenarios or RUNS for run in RUNS[name]]
     for system, scenario in runs if names else ():
         clusters: list[OwnCluster | PeerCluster] = [
             OwnCluster(setup.cyclades, nodes, scenario) if system else PeerCluster(setup.peer, nodes)
@@ -222,19 +231,21 @@ def measure(setup: Setup) -> list[Figure]:
 
 def targets(figures: list[Figure]) -> list[Target]:
     rates = {f.workload: f.value for f in figures if (f.part, f.system, f.metric) == ("scaling", PLAIN, PROJECTED)}
-    if any(_workload(name, 3, USUAL) not in rates for name in WORK):
-        return []
+    mean = statistics.geometric_mean
+    bars: list[tuple[str, Scenario, int, Callable[[list[float]], float], float]] = [
+        ("over 3 nodes, at 6: geometric mean", USUAL, 6, mean, 1.2),
+        ("over 3 nodes, at 12: geometric mean", USUAL, 12, mean, 1.7),
+        ("over 3 nodes, at 12: lowest", USUAL, 12, min, 0.9),
+        ("at 12, 16 shards: geometric mean", MANY_SHARDS, 12, mean, 1.25),
+        ("at 12, 128 clients each: geometric mean", MANY_CLIENTS, 12, mean, 1.7),
+        ("at 12, 128 clients each: lowest", MANY_CLIENTS, 12, min, 1.0),
+    ]
 
-    def gains(scenario: Scenario, nodes: int = 12) -> list[float]:
+    def gains(scenario: Scenario, nodes: int) -> list[float]:
         return [rates[_workload(name, nodes, scenario)] / rates[_workload(name, 3, scenario)] for name in WORK]
 
-    six = gains(USUAL, 6)
-    twelve = gains(USUAL)
     return [
-        Target("projected gain over 3 nodes, at 6: geometric mean", statistics.geometric_mean(six), 1.2),
-        Target("projected gain over 3 nodes, at 12: geometric mean", statistics.geometric_mean(twelve), 1.7),
-        Target("projected gain over 3 nodes, at 12: lowest", min(twelve), 0.9),
-        Target("projected gain at 12, 16 shards: geometric mean", statistics.geometric_mean(gains(MANY_SHARDS)), 1.25),
-        Target("projected gain at 12, 128 clients each: geometric mean", statistics.geometric_mean(gains(MANY_CLIENTS)), 1.7),
-        Target("projected gain at 12, 128 clients each: lowest", min(gains(MANY_CLIENTS)), 1.0),
+        Target(f"projected gain {title}", summarize(gains(scenario, nodes)), least)
+        for title, scenario, nodes, summarize, least in bars
+        if all(_workload(name, 3, scenario) in rates for name in WORK)
     ]
