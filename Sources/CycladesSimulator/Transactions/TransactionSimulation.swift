@@ -13,7 +13,7 @@ internal import CycladesTransport
 /// Every fourth seed has many coordinators on two hot keys, and checks that waiting costs neither
 /// attempts nor idle time. Another fourth coordinates as cluster version 6 does. Every eighth has
 /// batches of blind writes, which among themselves must never conflict. Every sixteenth has a ``CrowdCheck``,
-/// and another sixteenth has scripts with large arguments.
+/// and most of another sixteenth have scripts with large arguments.
 package final class TransactionSimulation {
   /// A coordinator with one transaction at a time, and its links to the shards.
   private final class Node: TransactionHost {
@@ -85,7 +85,7 @@ package final class TransactionSimulation {
   private let bug: TransactionBug?
   private let version: ClusterVersion
   private let hasHotKeys: Bool
-  private let hasLargeArguments: Bool
+  private var hasLargeArguments = false
   /// Whether all coordinators pause together, so that recovery finds several open decisions.
   private let pausesAll: Bool
   private var crowd: CrowdCheck?
@@ -143,7 +143,6 @@ package final class TransactionSimulation {
     (self.bug, random, programs) = (bug, SplitMix(seed: seed), RandomPrograms(seed: seed &* 31))
     version = seed % 4 == 3 ? .v6 : .latest
     hasHotKeys = seed % 4 == 0
-    hasLargeArguments = seed % 16 == 1 && Script.isSupported
     if seed % 16 == 9, Script.isSupported { crowd = CrowdCheck() }
     blindRate = seed % 8 != 5 ? 0 : seed % 32 == 5 ? 1000 : 700
     pausesAll = seed % 32 == 13
@@ -154,6 +153,8 @@ package final class TransactionSimulation {
     faultRate = [0, 5, 20][random.index(below: 3)]
     if pausesAll { faultRate = 100 }
     checksBatches = faultRate == 0 && !hasAllKinds && seed % 3 != 0
+    // Behind several long scripts, a batch gives up its locks so that its other keys are served.
+    hasLargeArguments = seed % 16 == 1 && !checksBatches && Script.isSupported
   }
 
   private func makeShard(isAlone: Bool = false) -> StoreShard {
