@@ -30,6 +30,8 @@
 #include <unistd.h>
 
 enum { CHUNK_BYTES = 2 << 20, PAGE_BYTES = 4096 };
+// After each block. The statistics and the budget leave it out.
+enum { RED_ZONE = CYC_RED_ZONE(PAGE_BYTES) };
 enum { SMALL, MEDIUM, LARGE, CLASSES };
 // The mark of a free block.
 enum { RECENT, IDLE, RELEASED };
@@ -54,14 +56,21 @@ struct cyc_pool {
 static const uint32_t class_capacity[CLASSES] = {CYC_BLOCK_SMALL, CYC_BLOCK_MEDIUM,
                                                 CYC_BLOCK_LARGE};
 
-static uint8_t *map_bytes(size_t size, int extra_flags) {
-  int flags = MAP_PRIVATE | MAP_ANONYMOUS | extra_flags;
-  void *bytes = mmap(NULL, size, PROT_READ | PROT_WRITE, flags, -1, 0);
-  return bytes == MAP_FAILED ? NULL : bytes;
+static uint32_t chunk_blocks(uint32_t size_class) {
+  return CHUNK_BYTES / class_capacity[size_class];
 }
 
-static void unmap_bytes(cyc_pool *pool, void *bytes, size_t size) {
-  munmap(bytes, size);
+static uint8_t *map_bytes(size_t size, size_t blocks, int extra_flags) {
+  int flags = MAP_PRIVATE | MAP_ANONYMOUS | extra_flags;
+  void *bytes = mmap(NULL, size + blocks * RED_ZONE, PROT_READ | PROT_WRITE, flags, -1, 0);
+  if (bytes == MAP_FAILED) return NULL;
+  CYC_POISON(bytes, size + blocks * RED_ZONE);
+  return bytes;
+}
+
+static void unmap_bytes(cyc_pool *pool, void *bytes, size_t size, size_t blocks) {
+  CYC_UNPOISON(bytes, size + blocks * RED_ZONE);
+  munmap(bytes, size + blocks * RED_ZONE);
   assert(pool->statistics.mapped_bytes >= size);
   pool->statistics.mapped_bytes -= size;
 }
@@ -83,7 +92,7 @@ static void pool_keep(cyc_pool *pool, uint32_t count, size_t bytes) {
   while (rest) {
     cyc_block *block = rest;
     rest = block->next;
-    unmap_bytes(pool, block->bytes, block->mapped);
+    unmap_bytes(pool, block->bytes, block->mapped, 1);
     free(block);
   }
 }
@@ -94,7 +103,7 @@ static void pool_destroy(cyc_pool *pool) {
     cyc_chunk *chunk = pool->chunks;
     pool->chunks = chunk->next;
     assert(chunk->taken == 0);
-    unmap_bytes(pool, chunk->bytes, CHUNK_BYTES);
+    unmap_bytes(pool, chunk->bytes, CHUNK_BYTES, chunk_blocks(chunk->size_class));
     free(chunk);
   }
   assert(pool->statistics.mapped_bytes == 0);
@@ -139,7 +148,7 @@ static void pool_trim(cyc_pool *pool) {
       continue;
     }
     *link = chunk->next;
-    unmap_bytes(pool, chunk->bytes, CHUNK_BYTES);
+    unmap_bytes(pool, chunk->bytes, CHUNK_BYTES, chunk_blocks(chunk->size_class));
     free(chunk);
   }
 }
@@ -174,10 +183,10 @@ static bool pool_has_room(cyc_pool *pool, size_t size, uint64_t spared) {
 // into the first requests.
 static bool pool_grow(cyc_pool *pool, uint32_t size_class, uint64_t spared) {
   if (!pool_has_room(pool, CHUNK_BYTES, spared)) return false;
-  uint32_t count = CHUNK_BYTES / class_capacity[size_class];
+  uint32_t count = chunk_blocks(size_class);
   cyc_chunk *chunk = calloc(1, sizeof *chunk + count * sizeof(cyc_block));
   if (!chunk) return false;
-  chunk->bytes = map_bytes(CHUNK_BYTES, pool->chunks ? 0 : MAP_POPULATE);
+  chunk->bytes = map_bytes(CHUNK_BYTES, count, pool->chunks ? 0 : MAP_POPULATE);
   if (!chunk->bytes) {
     free(chunk);
     return false;
@@ -188,7 +197,7 @@ static bool pool_grow(cyc_pool *pool, uint32_t size_class, uint64_t spared) {
   pool->statistics.mapped_bytes += CHUNK_BYTES;
   for (uint32_t i = count; i-- > 0;) {
     cyc_block *block = &chunk->heads[i];
-    block->bytes = chunk->bytes + (size_t)i * class_capacity[size_class];
+    block->bytes = chunk->bytes + (size_t)i * (class_capacity[size_class] + RED_ZONE);
     block->capacity = class_capacity[size_class];
     block->pool = pool;
     block->home = chunk;
@@ -219,7 +228,7 @@ static cyc_block *take_big(cyc_pool *pool, size_t capacity, uint64_t spared) {
     if (!pool_has_room(pool, size, spared)) return NULL;
     block = calloc(1, sizeof *block);
     if (!block) return NULL;
-    block->bytes = map_bytes(size, 0);
+    block->bytes = map_bytes(size, 1, 0);
     if (!block->bytes) {
       free(block);
       return NULL;
@@ -262,6 +271,7 @@ cyc_block *cyc_block_take_sparing(cyc_pool *pool, size_t min_capacity, uint64_t 
     return NULL;
   }
   assert(block->references == 0);
+  CYC_UNPOISON(block->bytes, block->capacity);
   block->references = 1;
   block->mark = 0;
   pool->statistics.takes++;
@@ -277,12 +287,15 @@ bool cyc_block_grow(cyc_block *block, size_t capacity, uint64_t spared) {
   size_t size = page_rounded(capacity);
   if (size > block->mapped) {
     if (!pool_has_room(pool, size - block->mapped, spared)) return false;
-    void *bytes = mremap(block->bytes, block->mapped, size, MREMAP_MAYMOVE);
+    CYC_UNPOISON(block->bytes, block->mapped + RED_ZONE);
+    void *bytes = mremap(block->bytes, block->mapped + RED_ZONE, size + RED_ZONE, MREMAP_MAYMOVE);
     if (bytes == MAP_FAILED) return false;
+    CYC_POISON(bytes, size + RED_ZONE);
     pool->statistics.mapped_bytes += size - block->mapped;
     block->bytes = bytes;
     block->mapped = (uint32_t)size;
   }
+  CYC_UNPOISON(block->bytes, capacity);
   pool->statistics.taken_bytes += capacity - block->capacity;
   block->capacity = (uint32_t)capacity;
   return true;
@@ -293,6 +306,7 @@ void cyc_block_return(cyc_block *block) {
   assert(block->references == 0 && pool->statistics.taken_blocks > 0);
   pool->statistics.taken_blocks--;
   pool->statistics.taken_bytes -= block->capacity;
+  CYC_POISON(block->bytes, block->capacity);
   block->mark = RECENT;
   if (block->home) {
     uint32_t size_class = block->home->size_class;

@@ -1,4 +1,5 @@
 // A batch's live rows, and columns that need no input.
+#include "CCycladesBuffer.h"
 #include "internal.h"
 
 typedef struct {
@@ -27,7 +28,10 @@ void cyc_batch_reset(cyc_batch *batch) {
 }
 
 void *cyc_batch_allocate(cyc_batch *batch, size_t bytes) {
-  return cyc_arena_take(batch->arena, bytes + CYC_COLUMN_SLACK);
+  uint8_t *start = cyc_arena_take(batch->arena, bytes + CYC_COLUMN_SLACK);
+  // A column has slack of its own, and must not use the arena's.
+  CYC_POISON(start + bytes + CYC_COLUMN_SLACK, CYC_COLUMN_SLACK);
+  return start;
 }
 
 static void *allocate(void *batch, size_t bytes) { return cyc_batch_allocate(batch, bytes); }

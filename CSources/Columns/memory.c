@@ -41,16 +41,18 @@ void cyc_arena_reset(cyc_arena *arena) {
 
 size_t cyc_arena_bytes(const cyc_arena *arena) { return arena->bytes; }
 
-void *cyc_arena_take(cyc_arena *arena, size_t bytes) {
-  bytes = (bytes + 15) & ~(size_t)15;
+void *cyc_arena_take(cyc_arena *arena, size_t wanted) {
+  const size_t bytes = ((wanted + 15) & ~(size_t)15) + CYC_RED_ZONE(2 * CYC_COLUMN_SLACK);
   if (bytes + CYC_COLUMN_SLACK > arena->left) {
     size_t size = bytes + CYC_COLUMN_SLACK;
     arena->left = size > BLOCK_BYTES ? size : BLOCK_BYTES;
     cyc_block *block = cyc_required(cyc_block_take(arena->pool, arena->left));
+    CYC_POISON(block->bytes, block->capacity);
     cyc_bytes_append(&arena->blocks, &block, sizeof block);
     arena->at = block->bytes;
     arena->bytes += arena->left;
   }
+  CYC_UNPOISON(arena->at, wanted + CYC_COLUMN_SLACK);
   arena->at += bytes;
   arena->left -= bytes;
   return arena->at - bytes;

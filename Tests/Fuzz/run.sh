@@ -21,7 +21,7 @@ fuzz() {
   head -c 3000 /dev/zero | tr '\0' '\125' >"$out/$name.corpus/seed"
   (cd "$out" && "./$name" -max_len=6000 -len_control=0 "-max_total_time=$seconds" \
     -print_final_stats=1 "$name.corpus" 2>log) || { tail -40 "$out/log"; exit 1; }
-  grep -aE 'stat::number_of_executed_units' "$out/log"
+  grep -aE 'Seed: |stat::number_of_executed_units' "$out/log"
 }
 
 case ${2:-store} in

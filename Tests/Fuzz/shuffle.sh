@@ -13,4 +13,4 @@ compiler=$(dirname "$(readlink -f "$(command -v swiftc)")")/clang
   -fsanitize=address,undefined,fuzzer -fno-sanitize-recover=undefined \
   -ICSources/Shuffle/include -ICSources/Rows/include CSources/{Shuffle,Rows}/*.c Tests/Fuzz/shuffle.c -lxxhash \
   -o .build/fuzz/fuzz-shuffle
-.build/fuzz/fuzz-shuffle -max_total_time="$seconds" -print_final_stats=0 -verbosity=0 "$corpus"
+.build/fuzz/fuzz-shuffle -max_total_time="$seconds" -print_final_stats=1 -verbosity=0 "$corpus"

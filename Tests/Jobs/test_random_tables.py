@@ -10,6 +10,7 @@ from decimal import Decimal
 
 from support import JobTest, parse
 
+FIRST_SEED = int(os.environ.get("TABLE_FIRST_SEED", "0"))
 SEEDS = int(os.environ.get("TABLE_SEEDS", "6"))
 FORMATS = os.environ.get("TABLE_FORMATS", "csv tsv jsonl").split()
 KEYS = ["Oslo", "Köln", 'a "b"', "x,y", "p;q", "two\nlines"]
@@ -166,6 +167,6 @@ class RandomTableTest(JobTest):
                 self.assertEqual(typed(found), rows, f"{job} --format {name}")
 
     def test_the_result_is_right_or_names_a_flag_and_reads_back(self):
-        for seed in range(SEEDS):
+        for seed in range(FIRST_SEED, FIRST_SEED + SEEDS):
             with self.subTest(seed=seed):
                 self.check(seed)

@@ -420,7 +420,8 @@ class TypedTables(JobTest):
     def test_random_jobs(self):
         database = self.enterContext(duckdb.connect())
         database.execute("set threads = 1; set default_null_order = 'nulls_first'")
-        for seed in os.environ.get("TABLE_SEED", "").split() or range(int(os.environ.get("TABLE_SEEDS", "200"))):
+        first, count = int(os.environ.get("TABLE_FIRST_SEED", "0")), int(os.environ.get("TABLE_SEEDS", "200"))
+        for seed in os.environ.get("TABLE_SEED", "").split() or range(first, first + count):
             case = Case(int(seed), self.folder / str(seed), database)
             if case.input in os.environ.get("TABLE_INPUTS", FORMATS) and case.output in os.environ.get(
                 "TABLE_OUTPUTS", FORMATS

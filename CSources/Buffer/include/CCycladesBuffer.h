@@ -22,6 +22,19 @@ enum {
   CYC_BLOCK_MAX = 1 << 30,
 };
 
+// AddressSanitizer does not see what is cut from a mapping. In its builds, free memory is poisoned
+// and a poisoned red zone follows each piece, so that it reports overruns and uses after release.
+#if __has_feature(address_sanitizer)
+#include <sanitizer/asan_interface.h>
+#define CYC_RED_ZONE(bytes) (bytes)
+#define CYC_POISON(start, size) ASAN_POISON_MEMORY_REGION(start, size)
+#define CYC_UNPOISON(start, size) ASAN_UNPOISON_MEMORY_REGION(start, size)
+#else
+#define CYC_RED_ZONE(bytes) 0
+#define CYC_POISON(start, size) ((void)0)
+#define CYC_UNPOISON(start, size) ((void)0)
+#endif
+
 typedef struct cyc_pool cyc_pool;
 
 /// A piece of writable memory. Whoever holds the only reference may write; with more than one, only
