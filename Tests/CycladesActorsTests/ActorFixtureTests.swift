@@ -7,7 +7,7 @@ import Testing
 /// Opens the folders that earlier releases wrote with Tests/Upgrade/AppFixtures/main.swift. The
 /// stopped cluster has everything in snapshots; the killed one has most shards only in its logs.
 @Suite(.timeLimit(.minutes(5))) struct ActorFixtureTests {
-  private static let releases = ["06f5d56c"]
+  private static let releases = ["06f5d56c", "35782ebf"]
   private static let clusters = ["stopped-actors", "killed-actors"]
 
   @Test(arguments: releases, clusters)
@@ -25,11 +25,29 @@ import Testing
     }
   }
 
-  @Test(arguments: releases, clusters)
+  @Test(arguments: releases.prefix(1), clusters)
   func aStateThatItsReleaseCouldNotReadOpens(release: String, name: String) async throws {
     try await openTwice(name, of: release) { cluster, round in
       let cents = try await cluster.actor(FixtureCart.self, "cart").add(4 + round)
       #expect(cents == Array(1...4 + round))
+    }
+  }
+
+  @Test(arguments: releases.dropFirst(), [false, true])
+  func collectionsKeysAndSetAsideMessagesSurvive(release: String, restores: Bool) async throws {
+    try await openTwice("rooms", of: release, FixtureRoom.options, restores: restores) {
+      cluster, round in
+      let lobby = cluster.actor(FixtureRoom.self, "lobby")
+      for (key, first) in ["3": 2, "12": 6] {
+        let repeated = try await cluster.withIdempotencyKey(key) {
+          try await lobby.post("again", by: "another")
+        }
+        #expect(repeated == first)
+      }
+      #expect(try await lobby.lines() == (8...12).map { "line \($0 + round)" })
+      #expect(try await lobby.post("line 13", by: "author 1") == 7 + round)
+      let setAside = try await cluster.setAsideMessages()
+      #expect(try setAside.map { try $0.argument(at: 0, as: String.self) } == ["refused"])
     }
   }
 
@@ -45,7 +63,8 @@ import Testing
 
   /// The second start reads what this release has added to the old folders.
   private func openTwice(
-    _ name: String, of release: String, _ body: (ActorCluster, _ round: Int) async throws -> Void
+    _ name: String, of release: String, _ options: ActorOptions = FixtureDiary.options,
+    restores: Bool = false, _ body: (ActorCluster, _ round: Int) async throws -> Void
   ) async throws {
     let folder = NSTemporaryDirectory() + "cyclades-fixture-\(UUID())"
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
@@ -64,12 +83,12 @@ import Testing
       for id in ids {
         var configuration = ReplicatedConfiguration(
           cluster: name, node: id, peers: Dictionary(uniqueKeysWithValues: zip(ids, addresses)),
-          directory: "\(folder)/\(name)/\(id)")
+          directory: "\(folder)/\(restores ? "restored" : name)/\(id)")
         configuration.logger.logLevel = .error
         nodes.append(
           try await .start(
-            configuration, actors: [FixtureDiary.self, FixtureCart.self],
-            options: FixtureDiary.options))
+            configuration, actors: [FixtureDiary.self, FixtureCart.self, FixtureRoom.self],
+            options: options, restoringFrom: restores ? "\(folder)/\(name)/backup" : nil))
       }
       try await body(nodes[round], round)
       for node in nodes { await node.stop() }

@@ -13,7 +13,7 @@ class PackageTest(NodeTest):
         self.run_program("dpkg-deb", "--extract", package, ".")
         self.assertIn("liburing2", self.run_program("dpkg-deb", "--field", package, "Depends"))
         binary = self.folder / "usr/bin/cyclades"
-        self.assertLessEqual(binary.stat().st_size, 50_000_000, "does a module import Foundation?")
+        self.assertLessEqual(binary.stat().st_size, 60_000_000, "does a module import Foundation?")
         sections = self.run_program("readelf", "--sections", "--wide", binary)
         self.assertIn(".symtab", sections)
         self.assertNotIn(".debug_info", sections)

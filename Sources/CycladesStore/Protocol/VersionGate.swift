@@ -71,7 +71,7 @@ package enum VersionGate {
   /// An element of a collection may be as large as a string.
   case largeElements
 
-  // Version 7, unreleased. Removable once the logs and nodes of 0.3.0 are no longer supported.
+  // Version 7, from 0.4.0. Removable once the logs and nodes of 0.3.0 are no longer supported.
 
   /// Transactions have one set of steps, with typed results; see the folder `Version6`.
   case typedSteps

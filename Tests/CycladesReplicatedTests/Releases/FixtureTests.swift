@@ -21,8 +21,9 @@ private struct Shop: ReplicatedState, Codable {
 /// Opens the data folders that earlier releases wrote: first with the app's initial state, and then
 /// with another one.
 @Suite(.timeLimit(.minutes(5))) struct FixtureTests {
-  private static let releases = ["c9e61bad", "06f5d56c"]
+  private static let releases = ["c9e61bad", "06f5d56c", "35782ebf"]
   private static let releasesWithEffects = releases.dropFirst()
+  private static let releasesWithBackups = releases.dropFirst(2)
 
   private func unpack(_ release: String, cluster: String) throws -> Nodes {
     let nodes = try Nodes(3, cluster: cluster)
@@ -72,6 +73,23 @@ private struct Shop: ReplicatedState, Codable {
       for node in running { await node.stop() }
     }
     #expect(!nodes.log.has("diverged"))
+  }
+
+  @Test(arguments: releasesWithBackups) func backupsAreRestored(release: String) async throws {
+    let old = try ["replicated", "sharded"].map { try unpack(release, cluster: $0) }
+    let new = try [Nodes(1), Nodes(1)]
+    defer { withExtendedLifetime((old, new)) {} }
+    let replica = try await Replicated.start(
+      Shop(), new[0][1], restoringFrom: old[0].folder + "/replicated/backup")
+    #expect(try await replica.read { $0.buyers } == buyers(of: 0..<20))
+    await replica.stop()
+    let node = try await Sharded.start(
+      Shop(), shards: 4, new[1][1], restoringFrom: old[1].folder + "/sharded/backup")
+    for shard in 0..<4 {
+      let found = try await node.read(shard: shard) { $0.buyers }
+      #expect(found == buyers(of: stride(from: shard, to: 20, by: 4)))
+    }
+    await node.stop()
   }
 
   private typealias Booked = FixtureOrders.Order.Booked

@@ -52,3 +52,38 @@ distributed actor FixtureCart: DurableActor {
     return state.map(\.cents)
   }
 }
+
+/// Has what format 2 of actors added: durable collections and a message that was set aside.
+distributed actor FixtureRoom: DurableActor {
+  typealias ActorSystem = ActorCluster
+  struct Refused: Error {}
+  struct State: Codable {
+    var posts = DurableDictionary<String, Int>()
+    var lines = DurableArray<String>()
+  }
+  var state = State()
+
+  static var options: ActorOptions {
+    var options = ActorOptions()
+    options.shards = 2
+    options.messageAttemptsMax = 1
+    return options
+  }
+
+  /// Keeps the last five lines, and returns the number of the author's posts.
+  distributed func post(_ line: String, by author: String) throws -> Int {
+    if author.isEmpty { throw Refused() }
+    state.lines.append(line)
+    if state.lines.count > 5 { state.lines.removeFirst() }
+    state.posts[author, default: 0] += 1
+    return state.posts[author, default: 0]
+  }
+
+  distributed func lines() -> [String] { Array(state.lines) }
+
+  distributed func postAnonymously(_ line: String) throws { _ = try post(line, by: "") }
+
+  distributed func whisper(_ line: String, to room: String) async throws {
+    try await send(to: Self.self, room) { try await $0.postAnonymously(line) }
+  }
+}
