@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// To add an example, add a folder beside this file and a line to `targets`.
+/// To add an example, add a folder beside this file, and a line to `targets` and to ../Package.swift.
 func example(_ name: String, _ modules: String...) -> Target {
   let packages = ["Logging": "swift-log", "ServiceLifecycle": "swift-service-lifecycle"]
   return .executableTarget(
@@ -11,22 +11,18 @@ func example(_ name: String, _ modules: String...) -> Target {
     swiftSettings: [.swiftLanguageMode(.v6), .strictMemorySafety()])
 }
 
-// The Makefile sets this. Its tests use ActorWorker's HTTP port, which needs more system libraries.
-let isTested = Context.environment["CYCLADES_STRICT"] != nil
-
 let package = Package(
   name: "examples",
   platforms: [.macOS(.v26)],
   products: [.library(name: "BankState", targets: ["BankState"])],
   dependencies: [
-    .package(
-      name: "cyclades", path: "..",
-      traits: isTested
-        ? ["ServiceLifecycle", "Metrics", "HTTP", "TLS"] : ["ServiceLifecycle", "Metrics"]),
+    .package(name: "cyclades", path: "..", traits: ["ServiceLifecycle", "Metrics"]),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
   ],
   targets: [
+    example(
+      "Tour", "CycladesRing", "CycladesTransport", "CycladesActors", "CycladesMapReduce", "Logging"),
     example("Ring", "CycladesRing"),
     .target(
       name: "BankState", dependencies: [.product(name: "CycladesState", package: "cyclades")],
