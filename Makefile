@@ -9,7 +9,7 @@ export CYCLADES_STRICT := 1
 
 SWIFT_SOURCES := Package.swift Sources Tests Examples Benchmarks
 TOOLS := .build/tools
-EXAMPLES := .build/examples/debug
+EXAMPLES := .build/tests/debug
 # What users of the library choose for themselves: MapReduce's formats, storage and patterns, scripts, TLS, HTTP.
 TRAITS := --traits Archives,Compression,HTTP,PCRE,S3,Scripts,TLS
 # The compiler spends a tenth of its time in malloc; larger thread caches and huge pages shorten that.
@@ -18,7 +18,17 @@ MALLOC := glibc.malloc.tcache_count=2000:glibc.malloc.top_pad=67108864:glibc.mal
 # everything anew.
 SWIFT := env SWIFT_DETERMINISTIC_HASHING=1 GLIBC_TUNABLES=$(MALLOC) swift
 # The tests have a build folder of their own, so that both can be built at the same time.
-TESTED := --scratch-path .build/tests $(TRAITS)$(MORE_TRAITS)
+TESTED = --scratch-path .build/tests $(TRAITS),Metrics,ServiceLifecycle,Tracing$(MORE_TRAITS)
+MACRO_PLUGIN := .build/macros/debug/CycladesMacros-tool
+# The two builds. Everything in one has the same flags, because any other would compile the libraries again.
+#   $(call debug,EXTRAS,OPTIONS) and $(call optimised,EXTRAS,PRODUCTS), with the extras of Package.swift
+# SwiftPM needs an index store to link tests, but not an index of the system's modules.
+debug = CYCLADES_EXTRAS='$(1)' $(SWIFT) build $(2) -Xswiftc -index-ignore-system-modules $(TEST_BUILD_FLAGS) 2>&1 \
+  | sed -u -E '/^remark: Incremental compilation|^$$|^\[[0-9/]+\] (Write|Wrapping AST|Compiling \S+$$|Compiling CCyclades)/d'
+# The compiler starts the plugin only for the benchmarks that use @FastCodable.
+optimised = for product in $(2); do CYCLADES_EXTRAS='$(1)' $(SWIFT) build -c release --product $$product $(TRAITS) \
+  --static-swift-stdlib -Xswiftc -load-plugin-executable -Xswiftc '$(abspath $(MACRO_PLUGIN))\#CycladesMacros' \
+  $(or $(BUILD_FLAGS),-Xswiftc -gline-tables-only); done
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
 RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
 NIGHTLY_TESTS = $(shell grep '^[A-Za-z]' Tests/Runner/nightly.txt | paste -s -d '|')
@@ -30,6 +40,7 @@ VALKEY := $(or $(VALKEY_SERVER),$(abspath $(TOOLS)/valkey/bin/valkey-server))
 # To be overridden, as in make demo ARGS="--input FILE" or make soak KILLS=100.
 REQUESTS ?= 100000
 SEEDS ?= 200
+FIRST_SEED ?= 1
 BUG_SEEDS ?= 6000
 NIGHTLY_SEEDS ?= 2000
 STEADY_SEEDS ?= 5000
@@ -47,7 +58,7 @@ BUILD_FLAGS ?=
 PREFIX ?= /usr/local
 # The fastest cold build: no debug information, one compiler process per module. The C core is optimised, which
 # costs seconds and saves the tests more. For a debugger, or to recompile file by file, set TEST_BUILD_FLAGS to ''.
-TEST_BUILD_FLAGS ?= -debug-info-format none -Xcc -O2 -Xswiftc -whole-module-optimization \
+export TEST_BUILD_FLAGS ?= -debug-info-format none -Xcc -O2 -Xswiftc -whole-module-optimization \
   -Xswiftc -num-threads -Xswiftc 2 -Xswiftc -no-emit-module-separately-wmo -Xswiftc -disable-batch-mode
 # Beside those of TRAITS, for the tests; each with a comma in front.
 MORE_TRAITS ?=
@@ -55,7 +66,9 @@ FUZZ_SECONDS ?= 600
 COMMANDS ?= 200000
 OPERATIONS ?= 1000000
 # The release whose public API must keep compiling.
-API_BASELINE ?= 06f5d56c
+API_BASELINE ?= 35782ebf
+# The releases from which nodes must upgrade.
+RELEASES := f7f63ae c9e61bad 06f5d56c 35782ebf
 
 # These do not check durability, and on a disk they would mostly wait for fsync.
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
@@ -63,8 +76,8 @@ allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 CHECKS := actors allocations app-backups app-chart applications backup bugs chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros nodes operating \
-  packaging rdb-files redis-py-tests redis-tests sanitize sharding simd sizes soak tables test-bench test-runner \
-  test-tooling tutorial upgrade-test vectors zones
+  packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak tables \
+  test-bench test-runner test-tooling tutorial upgrade-test vectors zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
 NAME := $(firstword $(ARGS))
 run = $(MAKE) --no-print-directory $(1) ARGS='$(subst ','\'',$(wordlist 2,$(words $(ARGS)),$(ARGS)))'
@@ -73,7 +86,7 @@ list = echo '$(1)'; for name in $(2); do \
 
 .PHONY: help
 help:
-	@$(call list,Use,demo build parquet install package docs clean)
+	@$(call list,Use,tour demo build parquet install package docs clean)
 	@$(call list,Test,test check simulate fuzz nightly)
 	@$(call list,Measure,bench profile)
 	@$(call list,Contribute,format lint lint-scripts api-check release)
@@ -98,8 +111,11 @@ tools: ## Install what only tests use: Redis and its tools, redis-py, xxhash for
 
 .PHONY: build
 build: setup ## Build the optimised `cyclades` command; the binary runs without a Swift installation.
-	$(SWIFT) build -c release --product cyclades $(TRAITS) --static-swift-stdlib \
-	  $(or $(BUILD_FLAGS),-Xswiftc -gline-tables-only)
+	@$(call optimised,,cyclades)
+
+.PHONY: built-checks
+built-checks: build
+	@$(call optimised,checks,cyclades-checks)
 
 .PHONY: parquet
 parquet: ## Build the module with which jobs read and write Parquet; fetches Apache Arrow if it is missing.
@@ -121,40 +137,69 @@ package: build ## Build the Debian package into .build/package.
 	@.ci/setup installer packager
 	@Packaging/debian/build.sh .build/release/cyclades .build/package
 
+.PHONY: tour
+tour: setup ## Show the ring, TCP, actors and MapReduce from Swift; ARGS=FILE counts the words of your file.
+	@echo 'Building the tour; the first build takes two to three minutes.'
+	@$(call debug,examples,$(TESTED) --product Tour)
+	@exec $(EXAMPLES)/Tour $(ARGS)
+
 .PHONY: demo
 demo: build ## Start three nodes, kill one and run a word count; seconds after the build.
 	.build/release/cyclades demo $(ARGS)
 
 .PHONY: built-tests
-built-tests: setup ## Build all tests, and install the programs that they run.
+built-tests: setup ## Build the tests of `make test`, and install the programs that they run.
 	@.ci/setup test_programs
 	@echo 'Building the tests; the first build takes a few minutes.'
-	@# SwiftPM needs an index store to link tests, but not an index of the system's modules.
-	@$(SWIFT) build --quiet --build-tests $(TESTED) -Xswiftc -index-ignore-system-modules \
-	  $(TEST_BUILD_FLAGS) 2>&1 | sed -u '/^remark: Incremental compilation has been disabled/d'
+	@$(call debug,,$(TESTED) --build-tests)
+
+.PHONY: built-all-tests
+built-all-tests: setup ## Also build Tests/Slow and the examples.
+	@.ci/setup test_programs
+	@$(call debug,examples slow-tests,$(TESTED) --build-tests)
 
 .PHONY: test
-test: built-tests ## Build and run the tests. ARGS="--filter NAME" selects some; IO=epoll avoids io_uring.
-	@$(RUN_TESTS) $(if $(findstring --filter,$(ARGS)),,--skip '$(NIGHTLY_TESTS)') $(ARGS)
+test: $(if $(findstring --filter,$(ARGS)),built-all-tests,built-tests) ## Build and run the tests. ARGS="--filter NAME" selects some, also slow ones; IO=epoll avoids io_uring.
+	@$(RUN_TESTS) $(ARGS)
+
+.PHONY: slow-tests
+slow-tests: built-all-tests ## Run the tests that CI adds to `make test`: Tests/Slow, without Tests/Runner/nightly.txt.
+	@$(RUN_TESTS) --module 'Slow|^Bank' --skip '$(NIGHTLY_TESTS)' $(ARGS)
 
 .PHONY: test-runner
 test-runner: built-tests ## Check that `make test` reports failures, crashes and hangs.
 	python3 Tests/Runner/test_runner.py $(TEST_EXECUTABLE)
 
+WITH_MACROS := --scratch-path .build/macros --traits Macros
+
+# Unoptimised, which swift-syntax builds in a fraction of the time. SwiftPM does not know that benchmarks use it.
+.PHONY: built-macro
+built-macro: setup
+	@$(call debug,,$(WITH_MACROS) --target CycladesState)
+	@find Benchmarks -name '*.swift' -type f ! -newer $(MACRO_PLUGIN) -exec grep -q @FastCodable {} \; -exec touch {} +
+
 .PHONY: macros
-macros: MORE_TRAITS := ,Macros
-macros: built-tests ## Test the codecs that @FastCodable generates, and its diagnostics.
-	$(RUN_TESTS) --filter MacroTests
-	python3 Tests/Macros/diagnostics.py .build/tests/debug
+macros: setup ## Test the codecs that @FastCodable generates, and its diagnostics.
+	@CYCLADES_TESTED='State MapReduce' $(call debug,,$(WITH_MACROS) --product cycladesPackageTests)
+	python3 Tests/Runner/run.py .build/macros/debug/cycladesPackageTests.xctest --filter MacroTests
+	python3 Tests/Macros/diagnostics.py .build/macros/debug
 
 .PHONY: long-tests
-long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator with SEED_BLOCKS x 100 seeds.
+long-tests: built-all-tests ## Run Tests/Runner/nightly.txt, the job coordinator with SEED_BLOCKS x 100 seeds, and clusters on epoll.
+	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_ACTOR_SEEDS=$(NIGHTLY_SEEDS) $(RUN_TESTS) --timeout 3600 $(ARGS) \
+	  --filter '$(NIGHTLY_TESTS)' --filter ShapeTests --filter MapReduceTests.CoordinatorTests --skip '$(APP_SEEDS)'
+	CYCLADES_IO=epoll python3 Tests/Runner/run.py $(TEST_EXECUTABLE) --filter ServerTests/ClusterTests $(ARGS)
+
+APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls)|backupsUnderFaults|aMinorityStopsNothing|$\
+  NightlyTests/(changesAreHonest|nodesJoinAndLeaveUnderFaults|nodesFoundJoinAndHeal)
+
+.PHONY: simulate-apps
+simulate-apps: built-all-tests ## Run SEEDS simulated apps of each kind: actors, backups and shards; five times as many of member changes and progress.
 	@# One test runs all seeds of the actors, which take about eight seconds of CPU time each.
-	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) CYCLADES_ACTOR_SEEDS=$(NIGHTLY_SEEDS) \
-	  CYCLADES_PROGRESS_SEEDS=$(NIGHTLY_SEEDS) CYCLADES_BACKUP_SEEDS=$(NIGHTLY_SEEDS) \
-	  $(RUN_TESTS) --timeout $$((1800 + 16 * $(NIGHTLY_SEEDS))) --filter ActorSimulationTests --filter ShapeTests \
-	  --filter '$(NIGHTLY_TESTS)' --filter BackupSimulationTests --filter CycladesMapReduceTests.CoordinatorTests
-	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"
+	some=$(FIRST_SEED)-$$(($(FIRST_SEED) + $(SEEDS) - 1)) many=$(FIRST_SEED)-$$(($(FIRST_SEED) + 5 * $(SEEDS) - 1)); \
+	CYCLADES_ACTOR_SEEDS=$$some CYCLADES_BACKUP_SEEDS=$$some CYCLADES_MEMBER_SEEDS=$$many CYCLADES_PROGRESS_SEEDS=$$many \
+	  CYCLADES_SHARDED_FIRST_SEED=$(FIRST_SEED) CYCLADES_SHARDED_SEEDS=$(SEEDS) SWIFT_DETERMINISTIC_HASHING=1 \
+	  $(RUN_TESTS) --timeout $$((1800 + 16 * $(SEEDS))) --jobs $(JOBS) --filter '$(APP_SEEDS)'
 
 .PHONY: lint
 lint: ## Check the format of Swift and C, each target's name and imports, and the layers of its folders.
@@ -193,18 +238,26 @@ format: ## Format all Swift files in place.
 
 .PHONY: built-examples
 built-examples: setup ## Build every example.
-	$(SWIFT) build --package-path Examples --scratch-path .build/examples --disable-index-store $(BUILD_FLAGS)
+	@$(call debug,examples,$(TESTED))
 
 .PHONY: examples
 examples: built-examples ## Run the examples of TCP, replicated state and MapReduce, and check what they do.
-	python3 Tests/Examples/replicated_examples.py .build/examples/debug
-	python3 Tests/Examples/network_examples.py .build/examples/debug
-	python3 Tests/Examples/job_program.py .build/examples/debug/WordCount
-	Tests/Examples/typed_job.sh .build/examples/debug/Revenue
+	python3 Tests/Examples/replicated_examples.py $(EXAMPLES)
+	python3 Tests/Examples/network_examples.py $(EXAMPLES)
+	python3 Tests/Examples/job_program.py $(EXAMPLES)/WordCount
+	Tests/Examples/typed_job.sh $(EXAMPLES)/Revenue
+	python3 Tests/Examples/tour.py $(EXAMPLES)/Tour
 
 .PHONY: dependent
-dependent: setup ## Build and run the examples from a package that depends on this one by a git URL.
-	Tests/Examples/dependent.sh
+dependent: built-dependent ## Build and run examples in packages that depend on this one by a git URL.
+	.build/dependent/programs/Ring
+	for example in BankInMemory BankServer CartServer; do \
+	  python3 Tests/Examples/replicated_examples.py .build/dependent/programs $$example; \
+	done
+
+.PHONY: built-dependent
+built-dependent: setup
+	GLIBC_TUNABLES=$(MALLOC) Tests/Examples/dependent.sh .build/dependent
 
 .PHONY: tutorial
 tutorial: build ## Follow docs/tutorial.md in an empty folder, and compare what its commands print.
@@ -241,9 +294,9 @@ zones: setup ## Compare every time zone with Python's zoneinfo.
 	python3 Tests/Native/zones.py
 
 .PHONY: crash-states
-crash-states: built-tests ## Test log recovery after power loss, with CRASH_STATES disk states per write.
+crash-states: built-all-tests ## Test log recovery after power loss, with CRASH_STATES disk states per write.
 	CYCLADES_CRASH_STATES=$(CRASH_STATES) $(RUN_TESTS) --timeout 1200 \
-	  --filter CycladesReplicationTests.CrashStateTests
+	  --filter ReplicationTests.CrashStateTests
 
 .PHONY: fuzz-ring
 fuzz-ring: setup ## Fuzz the decoder of ring snapshots for FUZZ_SECONDS.
@@ -253,18 +306,24 @@ fuzz-ring: setup ## Fuzz the decoder of ring snapshots for FUZZ_SECONDS.
 fuzz-shuffle: setup ## Fuzz MapReduce's decoders of files and shuffle data for FUZZ_SECONDS.
 	Tests/Fuzz/shuffle.sh $(FUZZ_SECONDS)
 
+.PHONY: fuzz-columns
+fuzz-columns: setup ## Fuzz the loops of jobs on tables for FUZZ_SECONDS.
+	Tests/Fuzz/columns.sh $(FUZZ_SECONDS)
+
+SIMULATE = .build/release/cyclades simulate --first $(FIRST_SEED)
+
 .PHONY: simulate
-ifneq ($(filter $(NAME),nodes transactions caches steady scale all),)
+ifneq ($(filter $(NAME),nodes transactions caches apps steady scale all),)
 simulate:
 	@$(call run,simulate-$(NAME))
 else
-simulate: build ## Run SEEDS simulated groups with faults; or ARGS=nodes, transactions, caches, steady, scale or all.
-	.build/release/cyclades simulate --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
+simulate: build ## Run SEEDS simulated groups with faults; or ARGS=nodes, transactions, caches, apps, steady, scale or all.
+	$(SIMULATE) --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 endif
 
 .PHONY: simulate-nodes
 simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults; check that seeds replay exactly.
-	.build/release/cyclades simulate --nodes --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
+	$(SIMULATE) --nodes --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 	for seed in 5 8 11; do \
 	  for run in 1 2; do .build/release/cyclades simulate --nodes --seed $$seed >.build/seed-$$seed-$$run; done; \
 	  cmp .build/seed-$$seed-1 .build/seed-$$seed-2; \
@@ -273,31 +332,31 @@ simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults
 
 .PHONY: simulate-caches
 simulate-caches: build ## Run SEEDS simulated caches with faults, which must evict what is needed and no more.
-	.build/release/cyclades simulate --nodes --cache --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
+	$(SIMULATE) --nodes --cache --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
 .PHONY: simulate-transactions
 simulate-transactions: build ## Compare TRANSACTION_SEEDS runs of scripts and large moves across shards with one shard.
-	.build/release/cyclades simulate --transactions --seeds $(TRANSACTION_SEEDS) --jobs $(JOBS) $(ARGS)
+	$(SIMULATE) --transactions --seeds $(TRANSACTION_SEEDS) --jobs $(JOBS) $(ARGS)
 
 .PHONY: bugs
 bugs: build ## Plant each known bug in Paxos and in transactions, and print how many seeds find it.
-	.build/release/cyclades simulate --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
-	.build/release/cyclades simulate --nodes --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
-	.build/release/cyclades simulate --nodes --cache --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
-	.build/release/cyclades simulate --transactions --bugs --seeds $(BUG_SEEDS)
+	$(SIMULATE) --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
+	$(SIMULATE) --nodes --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
+	$(SIMULATE) --nodes --cache --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
+	$(SIMULATE) --transactions --bugs --seeds $(BUG_SEEDS)
 
 .PHONY: simulate-scale
 simulate-scale: build ## Simulate clusters of SCALE nodes that lose a zone; print idle messages and metadata.
-	.build/release/cyclades simulate --scale $(SCALE)
+	$(SIMULATE) --scale $(SCALE)
 
 .PHONY: simulate-all
 simulate-all: build ## Run NIGHTLY_SEEDS simulated clusters in every scenario, with and without pauses.
-	.build/release/cyclades simulate --all --seeds $(NIGHTLY_SEEDS) --jobs $(JOBS)
+	$(SIMULATE) --all --seeds $(NIGHTLY_SEEDS) --jobs $(JOBS)
 
 .PHONY: simulate-steady
 simulate-steady: build ## Run STEADY_SEEDS groups and SEEDS clusters of whole nodes whose clients never pause.
-	.build/release/cyclades simulate --steady --seeds $(STEADY_SEEDS) --jobs $(JOBS)
-	.build/release/cyclades simulate --nodes --steady --seeds $(SEEDS) --jobs $(JOBS)
+	$(SIMULATE) --steady --seeds $(STEADY_SEEDS) --jobs $(JOBS)
+	$(SIMULATE) --nodes --steady --seeds $(SEEDS) --jobs $(JOBS)
 
 .PHONY: fixtures
 fixtures: tools build ## Open each release's data files; check that results do not depend on the processor.
@@ -305,51 +364,28 @@ fixtures: tools build ## Open each release's data files; check that results do n
 	"$(CYCLADES_PYTHON)" Tests/Upgrade/machines.py .build/release/cyclades
 
 .PHONY: upgrade-test
-upgrade-test: tools build built-examples ## Upgrade servers and actor nodes of each release under checked load.
-	Tests/Upgrade/run.sh .build/release/cyclades $(EXAMPLES)/ActorWorker
+upgrade-test: $(RELEASES:%=upgrade-%) ## Upgrade servers and actor nodes of each release under checked load.
 
-# What takes too long for CI, or runs there only briefly. Two steps run at a time: first the simulators, whose
-# schedules differ after almost any change, and then the longest.
-NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test dependent allocations bugs redis-tests \
-  simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors app-backups chart engines \
-  app-chart tutorial crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench operating jobs \
-  simulate-caches sharding rdb-files macros test-runner compile-benchmarks interfaces simd zones
+.PHONY: $(RELEASES:%=upgrade-%) $(RELEASES:%=built-%)
+$(RELEASES:%=upgrade-%): upgrade-%: tools build built-examples built-%
+	Tests/Upgrade/run.sh .build/releases/$* .build/release/cyclades $(EXAMPLES)/ActorWorker
+
+$(RELEASES:%=built-%): built-%: setup
+	GLIBC_TUNABLES=$(MALLOC) Tests/Upgrade/build_release.sh $*
 
 # One step, because both compile into .build/api.
 .PHONY: interfaces
 interfaces: api-check docs
-nightly/interfaces: export DEPENDENCY_MODULES := .build/tests/debug/Modules
-
-# Smaller sizes, for a run of a few hours on two cores. The command line overrides them.
-nightly: export FUZZ_SECONDS := 20
-nightly: export NIGHTLY_SEEDS := 200
-nightly: export STEADY_SEEDS := 2000
-nightly: export SEED_BLOCKS := 10
-nightly: export OPERATIONS := 100000
-nightly: export SCALE := 16 64
-nightly: export CRASH_STATES := 512
-nightly: export JOBS := 1
 
 .PHONY: nightly
-nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
-	@# Now, because two steps cannot run apt at once.
-	@.ci/setup cross tcl postgresql installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" \
-	  chart "$(TOOLS)/engines" operating "$(TOOLS)/operating"
-	@# The builds of CI, whose tests include the examples, and the macro.
-	CYCLADES_EXAMPLES=1 $(MAKE) -j 2 build built-tests BUILD_FLAGS="-debug-info-format none" \
-	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing,Macros
-	$(MAKE) -o build parquet package
-	@# The sanitizers run alone: each of their many processes needs a second of CPU time just to start.
-	@status=0; $(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%) || status=1; \
-	  $(MAKE) --no-print-directory nightly/sanitize && exit $$status
-	@echo 'All nightly steps passed.'
+nightly: ## Run the long checks that have not passed on these sources yet; ARGS=--help.
+	@exec python3 .ci/nightly $(ARGS)
 
-nightly/%:
-	@mkdir -p .build/nightly
-	@$(MAKE) -j 1 -o build -o parquet -o package -o built-tests -o built-examples \
-	  EXAMPLES=.build/tests/debug $* >.build/$@.log 2>&1 \
-	  || { tail -n 30 .build/$@.log; echo "==> FAILED after $$SECONDS s: $*; see .build/$@.log"; exit 1; }; \
-	  echo "==> passed in $$SECONDS s: $*"
+# In advance, because two steps cannot run apt at once.
+.PHONY: nightly-tools
+nightly-tools: tools
+	@.ci/setup cross tcl postgresql sockets installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" \
+	  chart "$(TOOLS)/engines" operating "$(TOOLS)/operating" arrow "$(TOOLS)/arrow"
 
 .PHONY: clients
 clients: tools build ## Test common Redis clients against a cluster and print a table of the results.
@@ -381,8 +417,8 @@ redis-py-tests: tools build ## Run redis-py's own tests against a cluster and Va
 	  "$${REDIS_SERVER:-$(VALKEY)}" "$(TOOLS)/redis-py" $(ARGS)
 
 .PHONY: soak
-soak: build ## Kill a node KILLS times under load and look for lost writes.
-	timeout 7200 .build/release/cyclades soak --kills $(KILLS) $(ARGS)
+soak: built-checks ## Kill a node KILLS times under load and look for lost writes.
+	timeout 7200 .build/release/cyclades-checks soak --kills $(KILLS) $(ARGS)
 
 .PHONY: backup
 backup: tools build ## Back up a cluster under writes, restore it into another, and compare them.
@@ -397,11 +433,18 @@ rdb-files: tools build ## Load the RDB files of BGSAVE and redis-cli into a real
 jobs: tools build ## Test `cyclades mapreduce` on archives, tables and streaming commands.
 	CYCLADES=.build/release/cyclades python3 -m unittest discover --start-directory Tests/Jobs $(ARGS)
 
+TABLE_TESTS = TABLE_FIRST_SEED=$(FIRST_SEED) TABLE_SEEDS=$(SEEDS) TABLE_FORMATS="csv tsv jsonl parquet" \
+  PYTHONPATH=Tests/Jobs "$(TOOLS)/engines/python/bin/python3" -m unittest
+
+.PHONY: sanitize-tables
+sanitize-tables: build parquet ## Run SEEDS random jobs on tables, with their C code under ASan and UBSan.
+	@.ci/setup engines "$(TOOLS)/engines"
+	Tests/Sanitizers/columns.sh .build/release env $(TABLE_TESTS) test_random_tables typed_tables
+
 .PHONY: tables
 tables: build parquet ## Test SEEDS random tables in all formats, and Parquet against pyarrow, DuckDB and Spark.
 	@.ci/setup engines "$(TOOLS)/engines"
-	CYCLADES=.build/release/cyclades TABLE_SEEDS=$(SEEDS) TABLE_FORMATS="csv tsv jsonl parquet" PYTHONPATH=Tests/Jobs \
-	  "$(TOOLS)/engines/python/bin/python3" -m unittest parquet_files stored_types test_random_tables typed_tables \
+	CYCLADES=.build/release/cyclades $(TABLE_TESTS) parquet_files stored_types test_random_tables typed_tables \
 	  $(if $(PARQUET_TESTING),parquet_testing)
 
 .PHONY: engines
@@ -471,34 +514,33 @@ chart: package ## Build the image, and run the Helm chart's pods from it in name
 	$(OPERATING) IMAGE=.build/image/root timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" Tests/Chart/chart.py $(ARGS)
 
 .PHONY: app-chart
-app-chart: setup ## Build the image of Examples/CartServer, and run its StatefulSet in namespaces; needs root.
+app-chart: built-dependent ## Build the image of Examples/CartServer, and run its StatefulSet in namespaces; needs root.
 	@.ci/setup engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
-	env -u CYCLADES_STRICT $(SWIFT) build --package-path Examples/CartServer --scratch-path .build/cart-server \
-	  --product CartServer --static-swift-stdlib --disable-index-store $(TEST_BUILD_FLAGS)
-	Tests/Chart/cart_image.sh .build/cart-server/debug/CartServer .build/cart-image
+	Tests/Chart/cart_image.sh .build/dependent/programs/CartServer .build/cart-image
 	$(OPERATING) IMAGE=.build/cart-image/root timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" \
 	  Tests/Chart/cart_server.py $(ARGS)
 
 .PHONY: histories
-histories: build ## Run OPERATIONS client operations under faults and check them for strict serializability.
-	timeout 7200 .build/release/cyclades histories --operations $(OPERATIONS) $(ARGS)
+histories: built-checks ## Run OPERATIONS client operations under faults and check them for strict serializability.
+	timeout 7200 .build/release/cyclades-checks histories --operations $(OPERATIONS) $(ARGS)
 
 .PHONY: elasticity
-elasticity: build ## Add a fourth node under load and measure the effect on clients.
+elasticity: built-checks ## Add a fourth node under load and measure the effect on clients.
 	@# In memory: four nodes on one disk would measure how long it makes all of them wait at once.
-	TMPDIR=$${TMPDIR:-/dev/shm} timeout 600 .build/release/cyclades elasticity $(ARGS)
+	TMPDIR=$${TMPDIR:-/dev/shm} timeout 600 .build/release/cyclades-checks elasticity $(ARGS)
 
 .PHONY: crowd
 crowd: tools build ## Measure memory and service with 10,000 clients, half of which never read.
 	timeout 300 python3 Tests/Crowd/crowd.py .build/release/cyclades
 
 .PHONY: differential
-differential: tools build built-tests ## Compare the replies of one shard and of 16 with Valkey's, for COMMANDS random commands.
+differential: export CYCLADES_FIRST_SEED = $(FIRST_SEED)
+differential: tools build built-all-tests ## Compare the replies of one shard and of 16 with Valkey's, for COMMANDS random commands.
 	@.ci/setup valkey "$(TOOLS)/valkey"
 	CYCLADES_VALKEY="$(VALKEY)" CYCLADES_DIFFERENTIAL=$(COMMANDS) $(RUN_TESTS) --timeout 1800 \
-	  --filter "CycladesStoreTests.(DifferentialTests|KeyEventTests)"
+	  --filter "StoreTests.(DifferentialTests|KeyEventTests)"
 	CYCLADES_VALKEY="$(VALKEY)" CYCLADES_DIFFERENTIAL=$(COMMANDS) CYCLADES_SHARDED=.build/release/cyclades \
-	  $(RUN_TESTS) --timeout 1800 --filter CycladesStoreTests.DifferentialTests
+	  $(RUN_TESTS) --timeout 1800 --filter StoreTests.DifferentialTests
 	PYTHONPATH=Tests/Jobs "$(CYCLADES_PYTHON)" Tests/Clients/acl_categories.py .build/release/cyclades "$(VALKEY)"
 
 .PHONY: fuzz-client
@@ -522,17 +564,25 @@ fuzz-commands: setup ## Fuzz all commands on data, with sanitizers, for FUZZ_SEC
 	Tests/Fuzz/commands.sh $(FUZZ_SECONDS)
 
 .PHONY: fuzz
-ifneq ($(filter $(NAME),ring shuffle client wire step store commands),)
+ifneq ($(filter $(NAME),ring shuffle columns client wire step store commands),)
 fuzz:
 	@$(call run,fuzz-$(NAME))
 else
-fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run the fuzzers; or ARGS=ring, shuffle, client, wire, step, store, or commands (not run otherwise).
+fuzz: fuzz-ring fuzz-shuffle fuzz-columns fuzz-client fuzz-wire fuzz-step fuzz-store ## Run the fuzzers; or ARGS=ring, shuffle, columns, client, wire, step, store, or commands (not run otherwise).
 endif
 
 .PHONY: sanitize
-sanitize: setup ## Run the tests of transport, MapReduce and the Swift API under each of SANITIZERS.
+sanitize: $(SANITIZERS:%=sanitize-%) ## Run the tests of transport, MapReduce and the Swift API under each of SANITIZERS.
+
+.PHONY: sanitize-address sanitize-thread built-address built-thread
+sanitize-address sanitize-thread: sanitize-%: built-%
+	Tests/Sanitizers/run.sh .build/sanitize/$* $*
+
+built-address: export CYCLADES_TESTED := Transport MapReduce State
+built-thread: export CYCLADES_TESTED := Transport MapReduce State Replicated Server Actors
+built-address built-thread: built-%: setup
 	@.ci/setup test_programs
-	Tests/Sanitizers/run.sh .build/sanitize $(SANITIZERS)
+	@$(call debug,slow-tests,--scratch-path .build/sanitize/$* --traits TLS --sanitize=$* --build-tests)
 
 BENCH_PYTHON := PYTHONPATH=Benchmarks:Benchmarks/bench-paxos:Benchmarks/suite
 BENCH = $(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" Benchmarks/suite/bench.py \
@@ -543,37 +593,44 @@ bench-tools:
 	@.ci/setup redis redis_server sockets plots "$(TOOLS)/plots"
 	@.ci/setup valkey "$(TOOLS)/valkey" || echo 'warning: comparing with redis-server instead' >&2
 
-.PHONY: built-benchmarks
-built-benchmarks: setup
-	for product in bench-ring bench-transport paxos-raw paxos-replica large-state store-client store-latency \
-	  mapreduce-jobs ladder actor-backup; do \
-	  $(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
-	    --product $$product $(BUILD_FLAGS); \
-	done
+NIO_BUILD := $(SWIFT) build --package-path Benchmarks --scratch-path .build/nio --disable-index-store
 
-# In the folder of `allocations` and `test-bench`, which build the same libraries.
+.PHONY: built-nio
+built-nio: setup
+	$(NIO_BUILD) -c release -debug-info-format none
+	install -D .build/nio/release/transport-nio "$$($(SWIFT) build -c release --show-bin-path)/transport-nio"
+
+# The programs of each part of `make bench`. With ARGS="--only PART", only those are built.
+PARTS := latency:store-latency ring:bench-ring transport:bench-transport paxos:paxos-raw paxos:paxos-replica \
+  ladder:ladder propose:ladder actors:ladder state:large-state backup:actor-backup client:store-client typed:mapreduce-jobs
+WANTED := $(if $(filter --only%,$(ARGS)),$(filter $(addsuffix :%,$(subst =, ,$(ARGS))),$(PARTS)),$(PARTS))
+PROGRAMS := $(sort $(foreach part,$(WANTED),$(lastword $(subst :, ,$(part)))))
+
+.PHONY: built-benchmarks
+built-benchmarks: setup $(if $(filter ladder mapreduce-jobs,$(PROGRAMS)),built-macro)
+	@$(call optimised,benchmarks macro,$(PROGRAMS))
+
+.PHONY: built-allocations
+built-allocations: built-macro
+	@$(call optimised,benchmarks macro,count-allocations ladder)
+
 .PHONY: compile-benchmarks
-compile-benchmarks: setup ## Check that every target of the package Benchmarks builds.
-	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks $(BUILD_FLAGS)
+compile-benchmarks: built-benchmarks built-allocations ## Check that every benchmark builds.
+	$(NIO_BUILD) $(TEST_BUILD_FLAGS)
 
 # Only the rung of @FastCodable needs swift-syntax, which takes minutes to build.
-LADDER_BUILD = .build/ladder
-bench-propose test-bench: LADDER_BUILD = .build/benchmarks
-ifeq ($(NAME),replicated-macro)
-profile: LADDER_BUILD = .build/benchmarks
-endif
+LADDER_MACRO := $(if $(filter bench-propose replicated-macro,$(MAKECMDGOALS) $(NAME)),macro)
 
 .PHONY: built-ladder
-built-ladder: setup
-	$(SWIFT) build -c release --package-path Benchmarks --scratch-path $(LADDER_BUILD) --product ladder \
-	  $(if $(filter .build/ladder,$(LADDER_BUILD)),--disable-default-traits) $(BUILD_FLAGS)
+built-ladder: setup $(LADDER_MACRO:%=built-%)
+	@$(call optimised,benchmarks $(LADDER_MACRO),ladder)
 
 .PHONY: bench
 ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover paxos propose ring transport mapreduce tables),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport, mapreduce or tables.
+bench: build parquet built-benchmarks $(if $(filter bench-transport,$(PROGRAMS)),built-nio) bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport, mapreduce or tables.
 	@.ci/setup etcd postgresql duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif
@@ -583,26 +640,24 @@ RUNGS := language-% core-% replica% sharded-% actor-% hot-% cart-%
 .PHONY: profile
 profile: $(if $(filter $(RUNGS),$(NAME)),built-ladder,build) ## Draw a flame graph of a load on the store or of a rung; ARGS=zadd, actor-write or --help.
 	@.ci/setup redis profiler
-	@$(BENCH_PYTHON) python3 Benchmarks/suite/flame.py --ladder $(LADDER_BUILD)/release/ladder $(ARGS)
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/flame.py $(ARGS)
 
 .PHONY: test-bench
-test-bench: build built-ladder ## Test the benchmark suite itself, on short runs.
+test-bench: build built-allocations ## Test the benchmark suite itself, on short runs.
 	@.ci/setup postgresql redis redis_server sockets plots "$(TOOLS)/plots"
-	LADDER=$(LADDER_BUILD)/release/ladder $(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" \
+	$(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" \
 	  -m unittest discover --start-directory Tests/Benchmarks
 
 .PHONY: allocations
-allocations: build ## Count the allocations of commands, log entries and actors' writes, and an idle actor's bytes.
+allocations: build built-allocations ## Count the allocations of commands, log entries and actors' writes, and an idle actor's bytes.
 	@.ci/setup redis
 	$(BENCH_PYTHON) python3 Tests/Allocations/across_shards.py .build/release/cyclades
-	for product in count-allocations ladder; do $(SWIFT) build -c release --package-path Benchmarks \
-	  --scratch-path .build/benchmarks --product $$product $(BUILD_FLAGS); done
 	$(BENCH_PYTHON) python3 Tests/Allocations/allocations.py .build/release/cyclades \
-	  .build/benchmarks/release/count-allocations
-	$(BENCH_PYTHON) python3 Tests/Allocations/three_nodes.py .build/benchmarks/release/ladder
+	  .build/release/count-allocations
+	$(BENCH_PYTHON) python3 Tests/Allocations/three_nodes.py .build/release/ladder
 
 .PHONY: bench-store
-bench-store: build bench-tools ## The store's throughput and memory from `make bench`, without its second build.
+bench-store: build bench-tools ## The store's throughput and memory from `make bench`.
 	@$(BENCH) --only store memory $(ARGS)
 
 .PHONY: bench-cache
@@ -614,7 +669,8 @@ bench-scaling: build bench-tools ## Project the throughput of 3, 6 and 12 nodes,
 	@$(BENCH) --only scaling $(ARGS)
 
 .PHONY: bench-client
-bench-client: build built-benchmarks bench-tools ## The Swift client's part of `make bench`.
+bench-client: build bench-tools ## The Swift client's part of `make bench`.
+	@$(call optimised,benchmarks,store-client)
 	@$(BENCH) --only client $(ARGS)
 
 .PHONY: bench-scraping
@@ -633,20 +689,19 @@ bench-sizes: build bench-tools ## Measure scripts on large keys, and how long la
 
 .PHONY: bench-ring
 bench-ring: setup ## Measure the ring against other searches, all in one run.
-	swift run -c release --package-path Benchmarks --scratch-path .build/benchmarks \
-	  bench-ring $(ARGS)
+	@$(call optimised,benchmarks,bench-ring) >&2
+	.build/release/bench-ring $(ARGS)
 
 .PHONY: bench-paxos
 bench-paxos: setup ## Measure one replicated group beside etcd and Redis, all in one run.
 	@.ci/setup redis redis_server etcd
-	for product in paxos-replica paxos-raw; do $(SWIFT) build -c release --package-path Benchmarks \
-	  --scratch-path .build/benchmarks --product $$product; done
-	python3 Benchmarks/bench-paxos/bench_paxos.py .build/benchmarks/release $(ARGS)
+	@$(call optimised,benchmarks,paxos-replica paxos-raw)
+	python3 Benchmarks/bench-paxos/bench_paxos.py .build/release $(ARGS)
 
 .PHONY: bench-ladder bench-propose
 bench-ladder bench-propose: built-ladder bench-tools ## Measure one update at each layer, beside PostgreSQL and Valkey.
 	@.ci/setup postgresql
-	@$(BENCH) --only ladder --ladder $(LADDER_BUILD)/release/ladder $(ARGS)
+	@$(BENCH) --only ladder $(ARGS)
 
 .PHONY: bench-failover
 bench-failover: build ## Measure how long writes stall when a leader is killed, beside etcd and Redis Cluster.
@@ -654,10 +709,9 @@ bench-failover: build ## Measure how long writes stall when a leader is killed, 
 	python3 Benchmarks/bench-failover/bench_failover.py .build/release/cyclades $(ARGS)
 
 .PHONY: bench-transport
-bench-transport: setup ## Measure the transport beside raw C and SwiftNIO, all in one run.
-	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
-	  --product bench-transport
-	.build/benchmarks/release/bench-transport $(ARGS)
+bench-transport: built-nio ## Measure the transport beside raw C and SwiftNIO, all in one run.
+	@$(call optimised,benchmarks,bench-transport)
+	.build/release/bench-transport $(ARGS)
 
 .PHONY: bench-tables
 bench-tables: build parquet ## Measure sixteen jobs on Parquet and CSV beside DuckDB and Polars; ARGS=--help.
@@ -665,12 +719,11 @@ bench-tables: build parquet ## Measure sixteen jobs on Parquet and CSV beside Du
 	@$(BENCH_PYTHON) "$(TOOLS)/bench/bin/python3" Benchmarks/suite/tables_part.py $(ARGS)
 
 .PHONY: bench-mapreduce
-bench-mapreduce: build ## Measure MapReduce beside DuckDB, Polars, Spark, GNU sort and C; ARGS="--only sort --json".
+bench-mapreduce: built-checks built-macro ## Measure MapReduce beside DuckDB, Polars, Spark, GNU sort and C; ARGS="--only sort --json".
 	@.ci/setup bench_mapreduce "$(TOOLS)/bench"
-	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
-	  --product mapreduce-jobs
+	@$(call optimised,benchmarks macro,mapreduce-jobs)
 	Benchmarks/bench-mapreduce/run.py --tools "$(TOOLS)" \
-	  --jobs .build/benchmarks/release/mapreduce-jobs --cyclades .build/release/cyclades $(ARGS)
+	  --jobs .build/release/mapreduce-jobs --cyclades .build/release/cyclades $(ARGS)
 
 .PHONY: clean
 clean: ## Remove everything that was built or installed into the clone.

@@ -331,7 +331,7 @@ let package = Package(
       dependencies: [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesOperations",
         "CycladesStore",
-        "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesSimulator",
+        "CycladesServer", "CycladesMapReduce", "CycladesSimulator",
         "CycladesJobs", "CycladesStatus", "CycladesSupport", "CycladesTools", "CycladesMonitor",
         logging, arguments,
       ],
@@ -339,7 +339,7 @@ let package = Package(
 
     tests("CycladesRing"),
     tests("CycladesTransport", ["CycladesSupport", "CCycladesTesting", logging]),
-    tests("CycladesPaxos", ["CycladesSimulator", "CycladesTesting"]),
+    tests("CycladesPaxos", ["CycladesTesting"]),
     tests("CycladesState", ["CycladesPaxos"]),
     tests(
       "CycladesReplication",
@@ -396,41 +396,157 @@ let package = Package(
   cLanguageStandard: .gnu17
 )
 
-// Sanitizer builds compile only the test targets that CYCLADES_TEST_TARGETS names.
-if let names = Context.environment["CYCLADES_TEST_TARGETS"]?.split(separator: " ") {
-  package.targets.removeAll { $0.isTest && !names.contains($0.name[...]) }
+// The Makefile names further groups of targets in CYCLADES_EXTRAS. In this package they share its
+// builds of the libraries, and without the variable no dependent sees them.
+let extras = Context.environment["CYCLADES_EXTRAS"]?.split(separator: " ") ?? []
+let appSettings: [SwiftSetting] = [.swiftLanguageMode(.v6), .strictMemorySafety()]
+
+/// A program that can use only the public API. Its folder gives it its name.
+func program(
+  _ path: String, _ dependencies: [Target.Dependency] = [], _ settings: [SwiftSetting] = []
+) -> Target {
+  .executableTarget(
+    name: path.split(separator: "/").dropFirst().joined(), dependencies: dependencies, path: path,
+    packageAccess: false, swiftSettings: appSettings + settings)
 }
 
-// CI builds the examples together with the tests, so that it compiles the libraries only once.
-// Otherwise they are a separate package, and Examples/Package.swift has their exact dependencies.
-if Context.environment["CYCLADES_EXAMPLES"] != nil {
-  let names = [
-    "ActorWorker", "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService",
-    "Orders", "ReplicatedCounter",
-    "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Transfers", "Visits",
-    "Tutorial", "WordCount",
-  ]
-  package.targets += names.map {
-    .executableTarget(
-      name: $0,
-      dependencies: [
-        "Cyclades", "CycladesActors", logging,
-        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-      ],
-      path: "Examples/" + $0,
-      swiftSettings: [.swiftLanguageMode(.v6), .strictMemorySafety()])
-  }
+/// A library for such programs.
+func module(
+  _ path: String, _ dependencies: [Target.Dependency] = [], _ settings: [SwiftSetting] = []
+)
+  -> Target
+{
+  .target(
+    name: path.split(separator: "/").dropFirst().joined(), dependencies: dependencies, path: path,
+    packageAccess: false, swiftSettings: appSettings + settings)
+}
+
+// Examples/Package.swift builds the same as a dependent does, and has their exact dependencies.
+if extras.contains("examples") {
+  let all: [Target.Dependency] = ["Cyclades", "CycladesActors", logging, lifecycle]
   package.targets += [
-    .target(name: "BankState", dependencies: ["CycladesState"], path: "Examples/Bank/State"),
-    .target(
-      name: "Manual",
-      dependencies: ["BankState", "CycladesActors", "CycladesClient", "CycladesReplicated"],
-      path: "Examples/Manual"),
-    .executableTarget(
-      name: "BankInMemory", dependencies: ["BankState", "CycladesState"],
-      path: "Examples/Bank/InMemory"),
+    "ActorWorker", "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService",
+    "Orders", "ReplicatedCounter", "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop",
+    "Transfers", "Tutorial", "Visits", "WordCount",
+  ].map { program("Examples/" + $0, all) }
+  package.targets += [
+    program(
+      "Examples/Tour",
+      ["CycladesRing", "CycladesTransport", "CycladesActors", "CycladesMapReduce", logging]),
+    module("Examples/Bank/State", ["CycladesState"]),
+    module("Examples/Manual", all + ["BankState"]),
+    program("Examples/Bank/InMemory", ["BankState", "CycladesState"]),
     .testTarget(
       name: "BankTests", dependencies: ["BankState", "CycladesState", "CycladesTesting"],
-      path: "Examples/BankTests"),
+      path: "Examples/BankTests", packageAccess: false),
   ]
+}
+
+// Benchmarks/Package.swift has the one that needs SwiftNIO.
+if extras.contains("benchmarks") {
+  let core: [Target.Dependency] = ["CycladesReplication", "CycladesTransport"]
+  // The declaration needs the macro's plugin, and so swift-syntax. The ladder can do without it.
+  let macro: [SwiftSetting] = extras.contains("macro") ? [.define("Macros")] : []
+  package.targets += [
+    module("Benchmarks/CRivals"),
+    module("Benchmarks/CountAllocations"),
+    module("Benchmarks/FastCodableMacro", ["CycladesState"], macro),
+    module("Benchmarks/Measure"),
+    program("Benchmarks/actor-backup", ["CycladesActors", logging]),
+    program("Benchmarks/bench-ring", ["CRivals", "Measure", "CycladesRing"]),
+    program(
+      "Benchmarks/bench-transport",
+      ["Measure", "transport-load", "transport-raw", "transport-cyclades"]),
+    program(
+      "Benchmarks/count-allocations",
+      core + ["CountAllocations", "CycladesClient", "CycladesReplicated", "FastCodableMacro"]),
+    program(
+      "Benchmarks/ladder", core + ["CycladesActors", "CycladesPaxos", "FastCodableMacro", logging],
+      macro),
+    program("Benchmarks/large-state", ["CycladesReplicated", logging]),
+    program(
+      "Benchmarks/mapreduce-jobs", ["CycladesMapReduce", "FastCodableMacro", logging],
+      [.enableExperimentalFeature("Lifetimes")]),
+    program("Benchmarks/paxos-raw"),
+    program(
+      "Benchmarks/paxos-replica",
+      core + ["CountAllocations", "CycladesPaxos", "CycladesStore", logging]),
+    program("Benchmarks/store-client", ["CycladesClient"]),
+    program("Benchmarks/store-latency"),
+    program("Benchmarks/transport-cyclades", ["CountAllocations", "CycladesTransport", logging]),
+    program("Benchmarks/transport-load", ["CCycladesXXHash"]),
+    program("Benchmarks/transport-raw", ["CCycladesLiburing"]),
+  ]
+}
+
+if extras.contains("checks") {
+  package.targets.append(
+    .executableTarget(
+      name: "cyclades-checks",
+      dependencies: [
+        "CycladesClient", "CycladesMapReduce", "CycladesPaxos", "CycladesReplication",
+        "CycladesServer", "CycladesSimulator", "CycladesStatus", "CycladesStore", "CycladesTools",
+        "CycladesTransport", arguments, logging,
+      ], path: "Tests/Checks", swiftSettings: swiftSettings))
+}
+
+// The tests that `make test` neither compiles nor runs. Each target uses the helpers of its twin.
+if extras.contains("slow-tests") {
+  func slow(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+    .testTarget(
+      name: "CycladesSlow\(name)Tests",
+      dependencies: [.byName(name: "Cyclades\(name)Tests")] + dependencies,
+      path: "Tests/Slow/" + name, swiftSettings: swiftSettings)
+  }
+  package.targets += [
+    slow(
+      "Actors",
+      ["CycladesActorTesting", "CycladesActors", "CycladesSupport", "CycladesTransport", logging]),
+    slow(
+      "Command",
+      [
+        arguments, "CycladesCommand", "CycladesJobs", "CycladesPaxos", "CycladesReplication",
+        "CycladesServer", "CycladesStore", "CycladesSupport", "CycladesTools", "CycladesTransport",
+        logging,
+      ]),
+    slow(
+      "Jobs",
+      [
+        "CycladesClient", "CycladesJobs", "CycladesMapReduce", "CycladesServer",
+        "CycladesTransport",
+      ]),
+    slow(
+      "MapReduce",
+      [
+        "CycladesMapReduce", "CycladesPaxos", "CycladesReplication", "CycladesSupport",
+        "CycladesTransport", logging,
+      ]),
+    slow("Paxos", ["CycladesPaxos", "CycladesSimulator", "CycladesTesting"]),
+    slow(
+      "Replicated",
+      [
+        "CycladesPaxos", "CycladesReplicated", "CycladesReplication", "CycladesState",
+        "CycladesTransport",
+      ]),
+    slow(
+      "Replication",
+      ["CycladesPaxos", "CycladesReplication", "CycladesSupport", "CycladesTransport", logging]),
+    slow("Ring", ["CycladesRing"]),
+    slow(
+      "Server",
+      [
+        "CycladesClient", "CycladesPaxos", "CycladesReplication", "CycladesServer", "CycladesStore",
+        "CycladesSupport", "CycladesTransport", logging,
+      ]),
+    slow("Simulator", ["CycladesSimulator", "CycladesState", "CycladesTesting"]),
+    slow("Store", ["CycladesRing", "CycladesSimulator", "CycladesStateMachine", "CycladesStore"]),
+    slow("Transport", ["CCycladesTesting", "CycladesTransport", logging]),
+  ]
+}
+
+// Builds for sanitizers and for the macro compile only the tests of the libraries named here.
+if let names = Context.environment["CYCLADES_TESTED"]?.split(separator: " ") {
+  package.targets.removeAll { target in
+    target.isTest && !names.contains { target.name.hasSuffix($0 + "Tests") }
+  }
 }

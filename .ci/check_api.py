@@ -23,29 +23,8 @@ from modules import BUILD, Modules, dependency_modules, run
 
 Node = dict[str, Any]
 
-# What the digester reports although programs still compile: methods that moved into an extension of
-# StoreCommandSender, which StoreClient conforms to, and async methods that now run on the caller's executor.
-COMPATIBLE = {
-    # A `package` protocol. In 0.3.0 its module was no library, so `public_api` cannot see that.
-    "Extension ReplicaHost has removed conformance to ShardMoverHost",
-    *(
-        f"Func StoreClient.{method} has been removed"
-        for method in (
-            *("delete(_:)", "exists(_:)", "expire(_:after:)", "get(_:)", "getString(_:)", "increment(_:by:)"),
-            *("set(_:_:lifetime:)", "setIfAbsent(_:_:)"),
-        )
-    ),
-    *(
-        f"Func {owner}.{method} is now with nonisolated"
-        for owner, methods in {
-            "StoreClient": "send(_:) send(_:_:) sendAll(_:) transaction(_:)",
-            "Replica": "propose(_:) read(_:) read(_:from:)",
-            "Replicated": "propose(_:) read(_:) readStale(_:)",
-            "Sharded": "propose(_:key:) propose(_:shard:) query(_:key:) query(_:shard:) read(key:_:) read(shard:_:)",
-        }.items()
-        for method in methods.split()
-    ),
-}
+# What the digester reports although programs still compile.
+COMPATIBLE: set[str] = set()
 
 
 def checkout(revision: str) -> Path:

@@ -13,6 +13,8 @@ from manifest import Manifest, Target
 
 # Modules that come with the toolchain and need no declaration.
 TOOLCHAIN = {"Darwin", "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Distributed", "Synchronization", "Testing"}
+# The examples are checked in their own package.
+EXTRAS = "benchmarks checks slow-tests"
 
 IMPORT = re.compile(
     r"^\s*(?:@\w+(?:\(\w+\))?\s+)*(?:(?:public|package|internal|fileprivate|private)\s+)?"
@@ -63,6 +65,6 @@ def problems(manifest: Manifest) -> list[str]:
 if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
-    if errors := [error for folder in sys.argv[1:] for error in problems(Manifest(Path(folder)))]:
+    if errors := [error for folder in sys.argv[1:] for error in problems(Manifest(Path(folder), EXTRAS))]:
         sys.exit("\n".join(errors))
     print("Every target declares exactly what it imports.")

@@ -32,9 +32,9 @@ class Target:
 
 
 class Manifest:
-    def __init__(self, folder: Path) -> None:
-        # These variables add and remove targets for CI's builds. Read the package as users get it.
-        environment = {k: v for k, v in os.environ.items() if not k.startswith("CYCLADES_")}
+    def __init__(self, folder: Path, extras: str = "") -> None:
+        # These variables add and remove targets for the Makefile. Without extras, this is the package that users get.
+        environment = {k: v for k, v in os.environ.items() if not k.startswith("CYCLADES_")} | {"CYCLADES_EXTRAS": extras}
         # A scratch path of its own avoids waiting for the lock of a running build.
         scratch = ROOT / ".build/manifests"
         command = ["swift", "package", "--package-path", str(folder), "--scratch-path", str(scratch)]

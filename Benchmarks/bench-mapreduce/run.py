@@ -229,8 +229,8 @@ class Bench:
             for name, serve, pull in (
                 (
                     BLOCKS,
-                    [self.cyclades, "mapreduce", "measure-shuffle", "--serve", source],
-                    [self.cyclades, "mapreduce", "measure-shuffle", "--rounds", rounds, "--pull"],
+                    [f"{self.cyclades}-checks", "measure-shuffle", "--serve", source],
+                    [f"{self.cyclades}-checks", "measure-shuffle", "--rounds", rounds, "--pull"],
                 ),
                 (
                     "C, plain write and read",

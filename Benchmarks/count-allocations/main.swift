@@ -7,6 +7,7 @@ import CycladesClient
 import CycladesReplicated
 import CycladesReplication
 import CycladesTransport
+import FastCodableMacro
 
 @FastCodable struct Total: ReplicatedState {
   @FastCodable enum Command { case add(Int, note: String) }

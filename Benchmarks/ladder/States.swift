@@ -1,5 +1,6 @@
 import CycladesActors
 import CycladesReplication
+import FastCodableMacro
 
 /// Commands and queries consist of a counter's name.
 struct RawCounters: StateMachine {

@@ -1,5 +1,5 @@
 import CycladesMapReduce
-import CycladesState
+import FastCodableMacro
 
 // The two `groupby` queries of the benchmark on TPC-H's lineitem, as typed jobs with the macro.
 

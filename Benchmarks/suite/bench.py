@@ -109,7 +109,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--machine", default="unnamed", metavar="NAME", help="names this machine in the results")
     parser.add_argument("--json", action="store_true", help="print JSON instead of tables")
     parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
-    parser.add_argument("--ladder", type=Path, default=".build/benchmarks/release/ladder", help="(%(default)s)")
+    parser.add_argument("--ladder", type=Path, default=".build/release/ladder", help="(%(default)s)")
     parser.add_argument("--peer", default="redis-server", help="a valkey-server or redis-server")
     return parser.parse_args()
 
@@ -132,7 +132,7 @@ def measure(options: argparse.Namespace) -> Run:
     with tempfile.TemporaryDirectory(prefix="data-", dir=options.output.resolve()) as scratch:
         setup = Setup(
             options.cyclades.resolve(),
-            Path(".build/benchmarks/release").resolve(),
+            Path(".build/release").resolve(),
             Path(".build/tools"),
             options.peer,
             Path(scratch),

@@ -56,7 +56,7 @@ def parse_arguments() -> argparse.Namespace:
     )
     parser.add_argument("--json", action="store_true", help="print the hottest functions as JSON")
     parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
-    parser.add_argument("--ladder", type=Path, default=".build/ladder/release/ladder", help="(%(default)s)")
+    parser.add_argument("--ladder", type=Path, default=".build/release/ladder", help="(%(default)s)")
     return parser.parse_args()
 
 

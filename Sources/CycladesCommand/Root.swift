@@ -20,8 +20,7 @@ struct RootCommand: AsyncParsableCommand {
       DemoCommand.self, ClusterCommand.self, ServeCommand.self, StatusCommand.self,
       NodesCommand.self, ImportCommand.self, BackupCommand.self, RestoreCommand.self,
       ExportCommand.self, RecoverCommand.self,
-      MapReduceCommand.self, RingCommand.self, SimulateCommand.self, SoakCommand.self,
-      HistoriesCommand.self, ElasticityCommand.self, VersionCommand.self,
+      MapReduceCommand.self, RingCommand.self, SimulateCommand.self, VersionCommand.self,
     ])
 }
 

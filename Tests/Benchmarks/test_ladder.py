@@ -17,7 +17,7 @@ from ladder_nodes import Nodes
 from rungs import MILLION, RUNGS
 from servers import Failure
 
-LADDER = Path(os.environ.get("LADDER", ".build/ladder/release/ladder")).resolve()
+LADDER = Path(os.environ.get("LADDER", ".build/release/ladder")).resolve()
 
 
 def descendants(pid):

@@ -61,12 +61,14 @@ import Testing
     // Without a digest only what is replied from now on shows the difference.
     if !saysDigest { #expect(try await writer.propose(bytes(0)).count == 8) }
     let faulty = replicas[position]
-    for _ in 0..<500 where await faulty.logStatus()?.audits.begunAnew == 0 {
+    for _ in 0..<500 {
+      guard await faulty.logStatus()?.audits.begunAnew == 0 else { break }
       try await Task.sleep(for: .milliseconds(20))
     }
     #expect(await faulty.logStatus()?.audits.begunAnew == 1)
     for _ in 0..<10 { _ = try await writer.propose(bytes(1)) }
-    for _ in 0..<500 where await faulty.status()?.applied != writer.status()?.applied {
+    for _ in 0..<500 {
+      guard await faulty.status()?.applied != writer.status()?.applied else { break }
       try await Task.sleep(for: .milliseconds(20))
     }
     #expect(await faulty.status()?.applied == writer.status()?.applied)

@@ -51,7 +51,8 @@ struct LeaseTests {
     await replicas[1 - leading].stop()
     // Nobody is left to ask, and a leader without its quorum soon leads no more.
     #expect(integer(try await replicas[leading].read([])) == 7)
-    for _ in 0..<500 where await replicas[leading].status()?.role == .leader {
+    for _ in 0..<500 {
+      guard await replicas[leading].status()?.role == .leader else { break }
       try await Task.sleep(for: .milliseconds(10))
     }
     await #expect(throws: ReplicationError.self) { try await replicas[leading].read([]) }

@@ -27,7 +27,8 @@ struct PeerRefusalTests {
       ]
     }
     let other = try await Replica.start(stranger, logger: quietLogger()) { Counter() }
-    for _ in 0..<500 where await replica.logStatus()?.peersRefused ?? 0 == 0 {
+    for _ in 0..<500 {
+      guard await replica.logStatus()?.peersRefused ?? 0 == 0 else { break }
       try await Task.sleep(for: .milliseconds(10))
     }
     #expect(try #require(await replica.logStatus()).peersRefused > 0)

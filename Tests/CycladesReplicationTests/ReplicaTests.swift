@@ -132,7 +132,8 @@ struct ReplicaTests {
     let lonely = await #expect(throws: ReplicationError.self) { try await first.propose(bytes(1)) }
     #expect(lonely?.code == .notDone)
     let second = try await cluster.start(1)
-    for _ in 0..<500 where await first.status()?.leader == nil {
+    for _ in 0..<500 {
+      guard await first.status()?.leader == nil else { break }
       try await Task.sleep(for: .milliseconds(20))
     }
     #expect(integer(try await first.propose(bytes(1))) == 1)

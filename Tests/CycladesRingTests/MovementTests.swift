@@ -4,7 +4,7 @@ import Testing
 @Suite("Movement")
 struct MovementTests {
   /// Checks a diff against the two rings: it says what moved, all of it, in as few ranges as can be.
-  private func check(_ diff: RingDiff, from old: Ring, to new: Ring, probes: [UInt64]) {
+  func check(_ diff: RingDiff, from old: Ring, to new: Ring, probes: [UInt64]) {
     for probe in probes {
       let (before, after) = (old.owner(ofPosition: probe).id, new.owner(ofPosition: probe).id)
       let move = diff.move(at: probe)
@@ -68,17 +68,6 @@ struct MovementTests {
       let diff = new.diff(from: old)
       #expect(diff.moves.allSatisfy { (member.weight > before ? $0.to : $0.from) == member.id })
       check(diff, from: old, to: new, probes: rings.probes(new))
-    }
-  }
-
-  @Test("any change of members is described in full")
-  func anyChange() throws {
-    for seed in seeds {
-      var rings = RandomRings(seed: seed)
-      let old = try rings.ring()
-      let new = try rings.ring(of: old.members.filter { $0.weight != 1 } + rings.members())
-      check(new.diff(from: old), from: old, to: new, probes: rings.probes(old) + rings.probes(new))
-      #expect(new.diff(from: new).moves.isEmpty)
     }
   }
 

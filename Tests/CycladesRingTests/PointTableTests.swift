@@ -5,7 +5,7 @@ import Testing
 @Suite("Points in cells")
 struct PointTableTests {
   /// Points that hashing would hardly ever make: in clusters of any width, at both ends, in one place.
-  private func clusteredPoints(_ random: inout SeededGenerator, members: Int) -> [UInt64] {
+  func clusteredPoints(_ random: inout SeededGenerator, members: Int) -> [UInt64] {
     var points: Set<UInt64> = []
     for _ in 0..<Int.random(in: 1...4, using: &random) {
       let centre = [0, .max, random.next()].randomElement(using: &random)!
@@ -20,39 +20,8 @@ struct PointTableTests {
   }
 
   /// Ketama's rule: the first point not below, and past the last one the first.
-  private func next(_ position: UInt64, _ sorted: [UInt64]) -> Int {
+  func next(_ position: UInt64, _ sorted: [UInt64]) -> Int {
     Int(UInt16(truncatingIfNeeded: sorted.first { $0 >> 16 >= position >> 16 } ?? sorted[0]))
-  }
-
-  @Test(
-    "wherever points lie, cells, search and batches find what the rule says",
-    arguments: [true, false])
-  func clusters(owningNearest: Bool) throws {
-    for seed in 0..<300 {
-      var random = SeededGenerator(seed: seed)
-      let members = Int.random(in: 1...50, using: &random)
-      let points = clusteredPoints(&random, members: members)
-      let table = try PointTable(
-        points: points, memberCount: members, owningNearest: owningNearest)
-      let sorted = points.sorted()
-      let middles = zip(sorted, sorted.dropFirst()).map { $0 + ($1 - $0) / 2 }
-      var probes: [UInt64] = [0, .max, random.next(), random.next()]
-      for point in points.prefix(20) + middles.shuffled(using: &random).prefix(20) {
-        probes += [point &- 0x10000, point, point | 0xFFFF, point &+ 0x10000]
-      }
-      var batch = [UInt16](repeating: .max, count: probes.count)
-      var span = batch.mutableSpan
-      table.owners(probes.span, into: &span)
-      for (probe, batched) in zip(probes, batch) {
-        let order = owningNearest ? nearestFirst(points, to: probe) : [next(probe, sorted)]
-        let expected = order[0]
-        #expect(table.owner(probe) == expected, "seed \(seed), position \(probe)")
-        #expect(table.ownerBySearch(probe) == expected, "seed \(seed), position \(probe)")
-        #expect(Int(batched) == expected, "seed \(seed), position \(probe)")
-        guard owningNearest else { continue }
-        #expect(table.walk(from: probe, limit: members, distinctZones: false) == order)
-      }
-    }
   }
 
   @Test("batches of every length are answered in full")
@@ -116,7 +85,7 @@ struct PointTableTests {
     try expectShared { try $0.update(Member(id: "node-77", weight: 0)) }
   }
 
-  private func expectRule(_ ring: Ring, _ probes: [UInt64], _ what: Comment) {
+  func expectRule(_ ring: Ring, _ probes: [UInt64], _ what: Comment) {
     for probe in probes {
       let index = ring.ownerIndex(ofPosition: probe)
       #expect(index == ring.ownerIndexByBinarySearch(ofPosition: probe), what)
@@ -124,7 +93,7 @@ struct PointTableTests {
   }
 
   /// A ring made from another by a random change.
-  private func changed(_ ring: Ring, _ rings: inout RandomRings) throws -> Ring {
+  func changed(_ ring: Ring, _ rings: inout RandomRings) throws -> Ring {
     var builder = RingBuilder(ring)
     let member = ring.members.randomElement(using: &rings.random)!
     switch Int.random(in: 0..<4, using: &rings.random) {
@@ -134,20 +103,6 @@ struct PointTableTests {
     default: try builder.add(rings.member(weight: 1))
     }
     return try builder.build()
-  }
-
-  @Test("rings that share memory stay what they are while others come and go")
-  func families() throws {
-    for seed in 0..<200 {
-      var rings = RandomRings(seed: seed)
-      var living = [try rings.ring()]
-      let probes = rings.probes(living[0])
-      for _ in 0..<20 {
-        living.append(try changed(living.randomElement(using: &rings.random)!, &rings))
-        if living.count > 6 { living.remove(at: .random(in: living.indices, using: &rings.random)) }
-        for ring in living { expectRule(ring, probes, "seed \(seed)") }
-      }
-    }
   }
 
   @Test("threads may build from one ring and free what they built at the same time")

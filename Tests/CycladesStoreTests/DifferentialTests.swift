@@ -21,6 +21,8 @@ struct DifferentialTests {
   /// The number of commands that `make differential` asks for, or a short run.
   static let commandCount =
     unsafe getenv("CYCLADES_DIFFERENTIAL").flatMap { unsafe Int(String(cString: $0)) } ?? 12_000
+  private static let firstSeed =
+    unsafe getenv("CYCLADES_FIRST_SEED").flatMap { unsafe UInt64(String(cString: $0)) } ?? 1
 
   private static let sharedCommands = Command.all.filter {
     $0.run != nil && Reference.chosen.has($0)
@@ -47,7 +49,8 @@ struct DifferentialTests {
   func randomCommands(seed: UInt64) throws {
     let version: RESPVersion = seed % 2 == 0 ? .v3 : .v2
     let pair = try Pair(version, database: seed > 2 ? Int(seed) : 0)
-    var commands = RandomCommands(seed: seed &+ UInt64(Self.commandCount), for: .chosen)
+    var commands = RandomCommands(
+      seed: Self.firstSeed + seed - 1 + UInt64(Self.commandCount), for: .chosen)
     var (compared, errors) = (0, 0)
     #expect(try pair.run(RandomCommands.foundation).isEmpty)
     while compared < Self.commandCount / 4 {
@@ -169,30 +172,6 @@ struct DifferentialTests {
       }
       let differences = try pair.run(batch + [bytes("XINFO STREAM s")])
       try #require(differences.isEmpty, "\(differences.prefix(1))")
-    }
-  }
-
-  @Test("a scan in steps finds what Redis' finds", arguments: [RESPVersion.v2, .v3])
-  func scans(version: RESPVersion) throws {
-    let pair = try Pair(version)
-    for i in 0..<700 {
-      let lines = [
-        "HSET hash f\(i) v\(i)", "SADD set m\(i)", "ZADD zset \(i / 3).5 m\(i)", "SET key:\(i) v",
-      ]
-      #expect(try pair.run(lines.map { bytes($0) }).isEmpty)
-    }
-    for options in ["", "COUNT 1", "COUNT 7", "COUNT 1000", "MATCH *1*", "MATCH *[3-5] COUNT 50"] {
-      for line in ["HSCAN hash @", "SSCAN set @", "ZSCAN zset @", "SCAN @", "SCAN @ TYPE zset"] {
-        let (ours, theirs) = try pair.scan("\(line) \(options)")
-        #expect(ours == theirs, "\(line) \(options)")
-      }
-    }
-    for line in [
-      "SCAN x", "SCAN 0 COUNT", "SCAN 0 COUNT 0", "SCAN 0 COUNT x", "SCAN 0 FOO 1",
-      "HSCAN hash x", "HSCAN none x", "HSCAN none 0", "SSCAN hash 0", "ZSCAN zset 0 MATCH",
-      "HSCAN none 0 FOO", "SSCAN set 0 COUNT -1", "SSCAN set 0 TYPE set", "SCAN 0 TYPE foo",
-    ] {
-      #expect(try pair.run([bytes(line)]).isEmpty, "\(line)")
     }
   }
 

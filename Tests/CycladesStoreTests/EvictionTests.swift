@@ -10,13 +10,13 @@ struct EvictionTests {
 
   /// Has a shard do without about `byteCount` bytes; returns how many keys went.
   @discardableResult
-  private static func evict(_ harness: Harness, _ byteCount: Int, _ policy: MemoryPolicy) -> Int {
+  static func evict(_ harness: Harness, _ byteCount: Int, _ policy: MemoryPolicy) -> Int {
     let offer = harness.shard.offer(byteCount, policy)
     let count = offer.victims.indices.first { offer.byteCount(ofFirst: $0) >= byteCount }
     return apply(offer.eviction(ofFirst: count ?? .max), harness)
   }
 
-  private static func leader(_ policy: MemoryPolicy) -> Harness {
+  static func leader(_ policy: MemoryPolicy) -> Harness {
     let harness = Harness()
     harness.shard.outbox = Outbox()
     harness.shard.track(policy, now: 0)
@@ -116,7 +116,7 @@ struct EvictionTests {
   }
 
   /// A cache that drops exactly the key that was not used for longest.
-  private struct ExactLRU {
+  struct ExactLRU {
     private var lastUse: [Int: Int] = [:]
     private var keyAt: [Int: Int] = [:]
     private var oldest = 0
@@ -137,7 +137,7 @@ struct EvictionTests {
   }
 
   /// Draws numbers below `count`, the smaller the more often: by Zipf's law.
-  private struct Zipf {
+  struct Zipf {
     private let sums: [Double]
     private var random = SeededRandom(3)
 
@@ -160,28 +160,4 @@ struct EvictionTests {
     }
   }
 
-  @Test(
-    "a full cache has what is asked for as often as one that knows every use",
-    arguments: [MemoryPolicy.allKeysLRU, .volatileLRU])
-  func hits(policy: MemoryPolicy) {
-    let harness = Self.leader(policy)
-    var (zipf, exact) = (Zipf(count: 5000), ExactLRU())
-    var (hits, exactHits, full) = (0, 0, 0)
-    for round in 0..<30_000 {
-      let number = zipf.next()
-      let isCounted = round >= 10_000
-      if harness("GET", "\(number)") != "$-1\r\n" {
-        hits += isCounted ? 1 : 0
-      } else {
-        _ = harness("SET", "\(number)", "x", "EX", "9999")
-        if harness.shard.keyCount == 500 { full = harness.shard.usedBytes }
-        if full > 0, harness.shard.usedBytes > full {
-          Self.evict(harness, harness.shard.usedBytes - full, policy)
-        }
-      }
-      if exact.use(number, capacity: 500), isCounted { exactHits += 1 }
-    }
-    #expect(harness.shard.keyCount > 450)
-    #expect(Double(hits) > 0.98 * Double(exactHits), "\(hits) hits, \(exactHits) of an exact one")
-  }
 }

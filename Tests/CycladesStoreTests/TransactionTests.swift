@@ -7,7 +7,7 @@ import Testing
 @Suite("Transactions, memory and waiting")
 struct TransactionTests {
   /// The versions of keys, as WATCH learns them.
-  private func versions(_ call: Harness, _ keys: String...) -> [Int64] {
+  func versions(_ call: Harness, _ keys: String...) -> [Int64] {
     var reply = Reply()
     let query = PackedCommand.watch(keys.map { Array($0.utf8) })
     call.shard.apply(
@@ -15,7 +15,7 @@ struct TransactionTests {
     return Node(parsing: reply.bytes)!.leaves.map { Int64(String(decoding: $0, as: UTF8.self))! }
   }
 
-  private func execute(
+  func execute(
     _ call: Harness, watching key: String, _ version: Int64, _ lines: String...
   ) -> String {
     let reply = call.transaction(
@@ -70,26 +70,6 @@ struct TransactionTests {
     reply = String(
       decoding: call.transaction([bytes(absurd), bytes(absurd), bytes("SET k v")]), as: UTF8.self)
     #expect(reply.hasPrefix("*3\r\n-ERR string exceeds") && reply.hasSuffix("+OK\r\n"))
-  }
-
-  @Test("a transaction does not copy a large value for minutes, whatever it is called")
-  func endlessCopies() {
-    let call = Harness()
-    _ = call("SETRANGE", "a", "50000000", "x")
-    _ = call.run(bytes(["RPUSH", "l"] + (0..<200_000).map { "element \($0)" }))
-    func last(_ lines: [String], times: Int = 200) -> String {
-      let commands = (0..<times).flatMap { _ in lines.map { bytes($0) } }
-      let reply = String(decoding: call.transaction(commands), as: UTF8.self)
-      return String(reply.split(separator: "\r\n").last ?? "")
-    }
-    #expect(last(["RENAMENX a b", "RENAMENX b a"]).hasPrefix("-EXECABORT"))
-    // The cost of these shows only on the way, and what was done until then is undone.
-    let digest = call.shard.digest
-    #expect(last(["RENAMENX b a", "INCR n", "RENAMENX a b"], times: 20).hasPrefix("-EXECABORT"))
-    #expect(call.shard.digest == digest)
-    #expect(last(["MOVE a 1", "STRLEN a"], times: 20) == ":0")
-    // A collection is not copied for its new name.
-    #expect(last(["RENAMENX l m", "RENAMENX m l", "RENAME l m", "RENAME m l"]) == "+OK")
   }
 
   /// A list, a sorted set, a set, a stream and a string of 20 MB each, with few bytes in front.
@@ -288,27 +268,6 @@ struct TransactionTests {
     call.shard.apply(
       PackedCommand.watch([[UInt8](repeating: 1, count: 9 << 20)]).rawSpan,
       ApplyContext(group: 0, slot: 0, time: call.time), reply: &reply)
-    #expect(text(reply.bytes).hasPrefix("-ERR too many keys"))
-  }
-
-  @Test("who watches keys gets room from those that watched longest ago")
-  func manyWatches() {
-    let call = Harness()
-    let name = String(repeating: "k", count: 1000)
-    let first = versions(call, "first")[0]
-    for number in 0..<20_000 {
-      call.time += 1
-      #expect(versions(call, "\(name)\(number)").count == 1)
-    }
-    #expect(execute(call, watching: "first", first, "STRLEN x") == "*-1\r\n")
-    let last = versions(call, "last")[0]
-    #expect(execute(call, watching: "last", last, "STRLEN x") == "*1\r\n:0\r\n")
-    // No command loses what it has only begun to watch.
-    let many = (0..<10_000).map { Array("\(name)\($0)".utf8) }
-    var reply = Reply()
-    call.shard.apply(
-      PackedCommand.watch(many).rawSpan,
-      ApplyContext(group: 0, slot: call.slot, time: call.time + 1), reply: &reply)
     #expect(text(reply.bytes).hasPrefix("-ERR too many keys"))
   }
 

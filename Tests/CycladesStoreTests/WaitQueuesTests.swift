@@ -7,19 +7,19 @@ import Testing
 struct WaitQueuesTests {
   private static let origins = (1...3).map { WaitOrigin(node: $0, reactor: 0, incarnation: 7) }
 
-  private func apply(_ packed: [UInt8], _ harness: Harness) -> String {
+  func apply(_ packed: [UInt8], _ harness: Harness) -> String {
     var reply = Reply()
     let context = ApplyContext(group: 0, slot: 1, time: harness.time)
     harness.shard.apply(packed.rawSpan, context, reply: &reply)
     return String(decoding: reply.bytes, as: UTF8.self)
   }
 
-  private func packed(_ line: String) -> [UInt8] {
+  func packed(_ line: String) -> [UInt8] {
     let words: [[UInt8]] = bytes(line)
     return PackedCommand.pack(found(words[0])!, Array(words.dropFirst()), .v2)
   }
 
-  private func attempt(_ line: String, _ id: Int, _ origin: WaitOrigin? = nil) -> [UInt8] {
+  func attempt(_ line: String, _ id: Int, _ origin: WaitOrigin? = nil) -> [UInt8] {
     WaitRequest(.attempt, origin ?? Self.origins[id % 3], waiter: UInt64(id))
       .packed(around: packed(line))
   }
@@ -88,23 +88,5 @@ struct WaitQueuesTests {
       follower = Harness()
       try follower.shard.restore(part.bytes.rawSpan)
     }
-  }
-}
-
-@Suite("A shard's queues of blocked clients, at their limit")
-struct WaitQueuesNightlyTests {
-  @Test("waiters beyond 16 MiB are not queued")
-  func bounded() {
-    let shard = Harness().shard
-    let words = [[UInt8](repeating: 1, count: 500_000), [UInt8(ascii: "0")]]
-    let command = PackedCommand.pack(found(Array("BLPOP".utf8))!, words, .v2)
-    let origin = WaitOrigin(node: 1, reactor: 0, incarnation: 1)
-    let queued = (0..<35 as Range<UInt64>).count { id in
-      var reply = Reply()
-      let request = WaitRequest(.attempt, origin, waiter: id).packed(around: command)
-      shard.apply(request.rawSpan, ApplyContext(group: 0, slot: 1, time: 1), reply: &reply)
-      return reply.bytes != Array("*-1\r\n".utf8)
-    }
-    #expect(queued == 33)
   }
 }

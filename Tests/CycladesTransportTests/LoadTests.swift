@@ -7,24 +7,6 @@ import Testing
 extension TransportTests {
   @Suite("many connections", .serialized)
   struct LoadTests {
-    @Test("100,000 connections come and go, and nothing is left of them", arguments: backends)
-    func comeAndGo(io: ReactorConfiguration.IO) async throws {
-      let count: UInt32 = 100_000
-      let everywhere = try SocketAddress(host: "0.0.0.0", port: 0)
-      let end = try await withReactor(.on(io)) { reactor in
-        let counter = Counter()
-        let listener = try reactor.listen(on: everywhere, backlog: 4096, endpoint: counter)
-        return (listener.address.port, counter)
-      } body: { made, _ in
-        let connected = cyc_testing_come_and_go(made.0, count)
-        #expect(connected == count)
-        // One that reset while it waited to be accepted may never have been seen.
-        let (opened, closed) = await made.1.settled()
-        #expect(opened == closed && opened > Int(count) / 2)
-      }
-      #expect(end.accepted == end.closes)
-      #expect(end.refusedAccepts == 0)
-    }
 
     @Test("15,000 idle connections cost at most 512 bytes each, with io_uring")
     func idleRing() async {
@@ -89,7 +71,7 @@ extension TransportTests {
 }
 
 /// Counts, and closes when the peer does.
-private final class Counter: Endpoint, Sendable {
+final class ConnectionCounter: Endpoint, Sendable {
   private let counts = Shared((opened: 0, closed: 0))
 
   func opened(_ connection: ConnectionID) { counts.update { $0.opened += 1 } }
@@ -120,7 +102,7 @@ private func holdIdle(_ io: ReactorConfiguration.IO) async throws {
   // The clients are killed, so that their ends come all at once.
   configuration.flushTimeout = .seconds(20)
   let end = try await withReactor(configuration) { reactor in
-    let counter = Counter()
+    let counter = ConnectionCounter()
     let deadlines = Deadlines(idle: .seconds(600), header: .seconds(600))
     let listener = try reactor.listen(
       on: everywhere, backlog: 4096, deadlines: deadlines, endpoint: counter)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Runs the Swift tests in parallel lanes, one process per suite.
+"""Runs the Swift tests in parallel lanes, one process for each suite or batch of small suites.
 
-Prints a line per suite, failures in full, and "N passed, N failed" last. Options that are not listed here go to
+Prints a line per process, failures in full, and "N passed, N failed" last. Options that are not listed here go to
 Swift Testing, for example --repetitions 100.
 """
 
@@ -24,9 +24,12 @@ from suites import DiscoveryError, Result, Suite, SuiteProcess, Test, discover
 # Suites that tests start as child processes. They are entry points, not tests.
 ROLES = re.compile(r"Role$")
 # Suites that only compute. They fill the processor time that the others leave while they wait for timers and disks.
-COMPUTING = re.compile(r"^Cyclades(Paxos|Ring|Simulator|Store)Tests")
+COMPUTING = re.compile(r"^Cyclades(Slow)?(Paxos|Ring|Simulator|Store)Tests")
 # Suites that take a minute or so. They start first, so that none of them runs alone at the end.
 LONG = re.compile(r"(Elasticity|Cluster|MemoryLimit|Ledger|CustomJob|Membership)Tests$")
+# Suites that change or measure their whole process: its environment, limits, memory or metrics.
+ALONE = re.compile(r"(Certificate|DiskFault|DurableWrite|FarWrite|Join|Limit|[./]Load|Log|Metrics|NewFolder|NodeSimulation|Refusal|"
+                   r"SettingsFile|Tracing)Tests$")
 # Tests that run a second time on epoll, except those that try both backends themselves or need io_uring.
 ALSO_ON_EPOLL = re.compile(r"^CycladesTransportTests|ReplicationTests\.Log|ServerTests/ClusterTests/(failover|restart)")
 NOT_AGAIN = re.compile(r"TransportTests/(Deadline|EndTrap|InputTrap|Load)Tests|abandonedBehindOthers")
@@ -54,13 +57,14 @@ class Report:
         return self._passed > 0 and not self._failures
 
     def add(self, result: Result) -> None:
+        backend = f" ({result.suite.io})" if result.suite.io else ""
         self._passed += result.passed
-        self._failures += [f"{result.suite}: {failure}" for failure in result.failures]
-        self._skips += [f"{result.suite}: {skip}" for skip in result.skips]
+        self._failures += [failure + backend for failure in result.failures]
+        self._skips += [skip + backend for skip in result.skips]
         count = result.passed + len(result.failures)
         verdict = "FAIL" if result.failures else "ok" if count else "skip"
         print(
-            f"{verdict:4} {result.suite!s:68} {count:3} {'test ' if count == 1 else 'tests'}"
+            f"{verdict:4} {result.suite!s:76} {count:3} {'test ' if count == 1 else 'tests'}"
             f" {result.seconds:6.1f} s, CPU {result.cpu_seconds:5.1f} s"
         )
         if result.failures:
@@ -81,12 +85,34 @@ def select(tests: Sequence[Test], options: argparse.Namespace) -> list[Suite]:
     for test in tests:
         is_wanted = not options.filter or any(pattern.search(test.id) for pattern in options.filter)
         is_skipped = any(pattern.search(test.id) for pattern in options.skip)
+        is_skipped |= not options.module.search(test.module)
         if is_wanted and not is_skipped and (options.roles or not ROLES.search(test.suite)):
             by_suite.setdefault((test.suite, io), []).append(test)
             if not io and ALSO_ON_EPOLL.search(test.id) and not NOT_AGAIN.search(test.id):
                 by_suite.setdefault((test.suite, "epoll"), []).append(test)
     suites = [Suite(name, tuple(members), backend) for (name, backend), members in by_suite.items()]
-    return sorted(suites, key=lambda suite: not LONG.search(suite.name))
+    return sorted(batched(suites, options.batch), key=lambda suite: not LONG.search(suite.name))
+
+
+def batched(suites: Sequence[Suite], size: int) -> list[Suite]:
+    """Joins suites of a module, up to `size` tests. Most take less CPU time than a process needs to find them."""
+    batches: list[list[Suite]] = []
+    filling: dict[tuple[str, str], list[Suite]] = {}
+    for suite in suites:
+        key = (suite.tests[0].module, suite.io)
+        if LONG.search(suite.name) or ALONE.search(suite.name):
+            batches.append([suite])
+        elif key in filling and sum(len(each.tests) for each in [*filling[key], suite]) <= size:
+            filling[key].append(suite)
+        else:
+            filling[key] = [suite]
+            batches.append(filling[key])
+    return [
+        Suite(f"{first.name} and {len(rest)} more", sum((each.tests for each in rest), first.tests), first.io)
+        if rest
+        else first
+        for first, *rest in batches
+    ]
 
 
 def make_lanes(suites: Sequence[Suite], jobs: int) -> list[Lane]:
@@ -114,7 +140,7 @@ def run(
                 for source in (lane, *lanes):
                     while source.queue and len(lane.running) < lane.width:
                         lane.running.append(start(source.queue.popleft()))
-            time.sleep(0.02)
+            time.sleep(0.1)
     finally:
         for lane in lanes:
             for process in lane.running:
@@ -134,6 +160,10 @@ def parse_arguments() -> tuple[argparse.Namespace, list[str]]:
     parser.add_argument("executable", type=Path, help="the .xctest file")
     parser.add_argument("--filter", type=regex, action="append", default=[], help="run the tests whose ID matches")
     parser.add_argument("--skip", type=regex, action="append", default=[], help="omit the tests whose ID matches")
+    parser.add_argument("--module", type=regex, default="", help="run only the tests whose target's name matches")
+    parser.add_argument(
+        "--batch", type=int, default=40, help="tests that small suites may have in one process (%(default)s)"
+    )
     parser.add_argument(
         "--jobs", type=int, default=min(8, 2 * len(os.sched_getaffinity(0))), help="suites at a time (%(default)s)"
     )

@@ -29,6 +29,8 @@ class Test:
 
     id: str
     title: str
+    # The target with its source. A test that extends a suite of another target has that one in its ID.
+    module: str
 
     @property
     def suite(self) -> str:
@@ -42,7 +44,7 @@ class Test:
 
     def __str__(self) -> str:
         function = self.id[len(self.suite) + 1 :].replace("/", " at ")
-        return function if function.startswith(self.title) else f'"{self.title}", {function},'
+        return f"{self.suite}: " + (function if function.startswith(self.title) else f'"{self.title}", {function},')
 
 
 @dataclass(frozen=True)
@@ -100,7 +102,7 @@ def discover(executable: Path, scratch: Path) -> list[Test]:
     if listing.returncode != 0:
         raise DiscoveryError(f"{executable} cannot list its tests:\n{listing.stdout}{listing.stderr}")
     tests = [
-        Test(test["id"], test.get("displayName", test["name"]))
+        Test(test["id"], test.get("displayName", test["name"]), test["sourceLocation"]["fileID"].split("/")[0])
         for test in payloads(events, "test")
         if test["kind"] == "function"
     ]
@@ -123,9 +125,11 @@ class SuiteProcess:
         self._started = self._last_event = time.monotonic()
         self._aborted: float | None = None
 
-        # With the common prefix in front, the regex rejects the tests of other suites at once.
-        functions = "|".join(re.escape(test.name[len(suite.name) :]) for test in suite.tests)
-        selection = f"^{re.escape(suite.name)}(?:{functions})/"
+        # With their suites in front, the regex rejects the tests of other suites at once.
+        functions: dict[str, list[str]] = {}
+        for test in suite.tests:
+            functions.setdefault(test.suite, []).append(re.escape(test.name[len(test.suite) :]))
+        selection = "^(?:" + "|".join(f"{re.escape(name)}(?:{'|'.join(own)})" for name, own in functions.items()) + ")/"
         with self._output.open("wb") as output:
             self._process = subprocess.Popen(
                 command(executable, self._events, ["--no-parallel", "--quiet", "--filter", selection, *arguments]),
@@ -206,5 +210,5 @@ class SuiteProcess:
         elif unstarted:
             result.failures += [f"{test} did not start: the process {self._ending()}" for test in unstarted]
         elif self._process.returncode != 0 and not result.failures:
-            result.failures.append(f"the process {self._ending()} outside its tests")
+            result.failures.append(f"{self.suite.name}: the process {self._ending()} outside its tests")
         return result

@@ -49,6 +49,12 @@ class RunnerTests(unittest.TestCase):
         self.assertIn("a planted crash", output)
         self.assertRegex(output, r"FAILED .*RunnerRole: crashes.* crashed")
 
+    def test_crash_spares_the_other_suites_of_its_batch(self):
+        others = ["--filter", "RingTests.(PlacementTests/balance|MovementTests/mergeEqualsBuild)"]
+        output = self.finish(self.start("passes|crashes", *others), 1, "4 passed, 1 failed")
+        self.assertIn("and 2 more", output)
+        self.assertRegex(output, r"FAILED \S*RunnerRole: crashes.* crashed")
+
     def test_hang_names_its_test(self):
         output = self.finish(self.start("passes|hangs", "--timeout", "5"), 1, "2 passed, 1 failed")
         self.assertRegex(output, r"FAILED .*RunnerRole: hangs.* hung for 5 s")

@@ -132,7 +132,8 @@ def upgrade(old, new, folder, shards):
         for node in cluster.nodes:
             assert cluster.versions() == [version] * 3
             cluster.replace(node, new)
-        wait_for(lambda: min(cluster.versions()) > version, "the cluster version to rise")
+        latest = first.status()["nodes"][0]["supportedVersion"]
+        wait_for(lambda: cluster.versions() == [latest] * 3, f"cluster version {latest}")
         # The audits have resumed, and must find nothing after further restarts.
         write_snapshots(cluster)
         for node in cluster.nodes:

@@ -10,7 +10,7 @@ package final class LocalCluster {
   package struct Node {
     package var id: UInt32
     package var clusterPort: UInt16
-    var plainPort: UInt16
+    package var plainPort: UInt16
     package var peerPort: UInt16
     var folder: String
     var process: ChildProcess?
@@ -18,13 +18,13 @@ package final class LocalCluster {
 
   package static let shardCount = 16
   /// The longest that writes may stall after a node is killed.
-  static let failoverLimit: Duration = .seconds(3)
+  package static let failoverLimit: Duration = .seconds(3)
   /// The number of spare shards; set it before starting nodes.
   package var spareShards = 0
 
   package private(set) var nodes: [Node]
-  /// Proxies between the nodes, for injecting network faults.
-  package var proxies: PeerProxies?
+  /// The port of a proxy from one node to another, for injecting network faults.
+  package var proxyPort: (_ from: UInt32, _ to: UInt32) -> UInt16? = { _, _ in nil }
   /// The number of founding nodes; the others joined later.
   private let founderCount: Int
   private let sandbox: Sandbox
@@ -81,7 +81,7 @@ package final class LocalCluster {
     let index = position(of: id)
     let node = nodes[index]
     let peers = nodes.prefix(founderCount).map {
-      "\($0.id)=127.0.0.1:\(proxies?.port(from: id, to: $0.id) ?? $0.peerPort)"
+      "\($0.id)=127.0.0.1:\(proxyPort(id, $0.id) ?? $0.peerPort)"
     }
     let isFounder = index < founderCount
     nodes[index].process = try sandbox.start(
@@ -156,7 +156,7 @@ package final class LocalCluster {
   }
 
   /// The highest log slot of each shard that a running node knows to be chosen.
-  func commitMarks() throws -> [UInt32: UInt64] {
+  package func commitMarks() throws -> [UInt32: UInt64] {
     guard let reports = try reports() else {
       throw CommandFailure("a node did not answer CYCLADES STATUS")
     }
@@ -166,7 +166,7 @@ package final class LocalCluster {
   }
 
   /// How many log slots up to the given marks a node has yet to apply; `nil` if it does not answer.
-  func slotsBehind(_ id: UInt32, _ marks: [UInt32: UInt64]) throws -> UInt64? {
+  package func slotsBehind(_ id: UInt32, _ marks: [UInt32: UInt64]) throws -> UInt64? {
     try checkProcesses()
     return status(of: id)?.shards.reduce(0) { sum, shard in
       let mark = marks[shard.id, default: 0]
@@ -175,7 +175,7 @@ package final class LocalCluster {
   }
 
   /// How many shards each node leads, according to the first running node.
-  func leadCounts() throws -> [UInt32: Int] {
+  package func leadCounts() throws -> [UInt32: Int] {
     guard let report = try reports()?.first else {
       throw CommandFailure("a node did not answer CYCLADES STATUS")
     }
@@ -185,7 +185,7 @@ package final class LocalCluster {
   }
 
   /// The node that leads most shards, and how many those are.
-  func busiestNode() throws -> (id: UInt32, ledCount: Int) {
+  package func busiestNode() throws -> (id: UInt32, ledCount: Int) {
     let counts = try leadCounts()
     let id = nodes.map(\.id).max { counts[$0, default: 0] < counts[$1, default: 0] } ?? 1
     return (id, counts[id, default: 0])

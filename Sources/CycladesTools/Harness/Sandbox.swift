@@ -13,11 +13,13 @@ package final class Sandbox: Sendable {
   let folder: String
   /// Reactors per node.
   let reactors: Int
+  private let program: String
   private let keepsFolder: Bool
   private let children = Mutex<[ChildProcess]>([])
   private let isInterrupted = Atomic<Bool>(false)
 
-  init(keepsFolder: Bool, reactors: Int = 1) throws {
+  init(keepsFolder: Bool, reactors: Int = 1, program: String = thisProgram) throws {
+    self.program = program
     self.reactors = reactors
     self.keepsFolder = keepsFolder
     let parent = FileManager.default.temporaryDirectory.path
@@ -36,11 +38,11 @@ package final class Sandbox: Sendable {
     }
   }
 
-  /// Starts this executable with other arguments, its output appended to a file.
+  /// Starts `cyclades`, with its output appended to a file.
   func start(_ arguments: [String], output: String) throws -> ChildProcess {
     let child = try children.withLock { children -> ChildProcess? in
       if isInterrupted.load(ordering: .sequentiallyConsistent) { return nil }
-      children.append(try ChildProcess.start(arguments, output: output))
+      children.append(try ChildProcess.start(arguments, output: output, program: program))
       return children.last
     }
     if let child { return child }
@@ -120,8 +122,10 @@ package struct SandboxOptions: ParsableArguments {
   var reactors = 1
 
   /// Creates the sandbox; with `--keep`, passes its location to `say`.
-  package func open(_ say: (String) -> Void) throws -> Sandbox {
-    let sandbox = try Sandbox(keepsFolder: keep, reactors: reactors)
+  package func open(running program: String = thisProgram, _ say: (String) -> Void) throws
+    -> Sandbox
+  {
+    let sandbox = try Sandbox(keepsFolder: keep, reactors: reactors, program: program)
     if keep { say("data and logs are in \(sandbox.folder)") }
     return sandbox
   }

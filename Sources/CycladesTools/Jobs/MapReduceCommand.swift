@@ -32,7 +32,7 @@ package struct MapReduceCommand: ParsableCommand {
       """,
     subcommands: [
       Run.self, Pipe.self, List.self, Cancel.self, Node.self, Worker.self, Generate.self,
-      MeasureShuffle.self, Launched.self,
+      Launched.self,
     ],
     groupedSubcommands: [
       CommandGroup(

@@ -1,17 +1,21 @@
 import CycladesMapReduce
 import Glibc
 
+package let thisProgram = "/proc/self/exe"
+
 extension ChildProcess {
-  /// Starts this executable with other arguments, and appends its output to a file.
+  /// Starts `cyclades`, and appends its output to a file.
   ///
   /// The child leads its own process group, so that Ctrl-C in the terminal reaches it only through
   /// its parent. Its standard input is the lifeline: if the parent is killed before it can clean
   /// up, the child reads end of file and exits too.
-  static func start(_ arguments: [String], output: String) throws(CommandFailure) -> ChildProcess {
+  static func start(_ arguments: [String], output: String, program: String = thisProgram)
+    throws(CommandFailure) -> ChildProcess
+  {
     guard let lifeline else { throw CommandFailure("cannot create a pipe: errno \(errno)") }
     do {
       return try spawn(
-        "/proc/self/exe", arguments: ["cyclades"] + arguments,
+        program, arguments: ["cyclades"] + arguments,
         variables: [diesWithParentVariable: "1"], input: lifeline.readEnd, outputPath: output)
     } catch {
       throw CommandFailure("cannot start 'cyclades \(arguments.first ?? "")': errno \(error.code)")

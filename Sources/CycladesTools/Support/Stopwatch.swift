@@ -3,7 +3,7 @@ package struct Stopwatch {
   private let start = monotonicNanoseconds()
 
   var nanoseconds: UInt64 { monotonicNanoseconds() - start }
-  var seconds: Double { Double(nanoseconds) / 1e9 }
+  package var seconds: Double { Double(nanoseconds) / 1e9 }
   package var text: String { readable(nanoseconds: nanoseconds) }
 
   package init() {}

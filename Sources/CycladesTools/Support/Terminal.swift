@@ -93,7 +93,7 @@ extension String {
 }
 
 /// Formats a duration with three significant digits and a unit.
-func readable(nanoseconds: UInt64) -> String {
+package func readable(nanoseconds: UInt64) -> String {
   let (value, unit): (Double, String) =
     switch nanoseconds {
     case ..<1_000_000: (Double(nanoseconds) / 1e3, "us")
@@ -104,7 +104,7 @@ func readable(nanoseconds: UInt64) -> String {
 }
 
 /// A number with a fixed count of decimal places.
-func decimal(_ value: Double, places: Int) -> String {
+package func decimal(_ value: Double, places: Int) -> String {
   guard places > 0 else { return String(Int(value.rounded())) }
   let scaled = Int((value * pow(10, Double(places))).rounded())
   let digits = String(scaled.magnitude)

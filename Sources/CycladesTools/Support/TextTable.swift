@@ -1,18 +1,18 @@
 /// Columns of text, each as wide as its widest cell.
-struct TextTable {
+package struct TextTable {
   private var rows: [[String]]
   private let numeric: Set<Int>
 
   /// A table with these headings; the columns in `numeric` are aligned to the right.
-  init(_ headings: [String], numeric: Set<Int> = []) {
+  package init(_ headings: [String], numeric: Set<Int> = []) {
     rows = [headings]
     self.numeric = numeric
   }
 
-  mutating func append(_ cells: [String]) { rows.append(cells) }
+  package mutating func append(_ cells: [String]) { rows.append(cells) }
 
   /// The lines, two blanks between columns, without blanks at their ends.
-  var lines: [String] {
+  package var lines: [String] {
     var widths: [Int] = []
     for row in rows {
       for (column, cell) in row.enumerated() {

@@ -39,7 +39,7 @@ private var isHangupIgnored: Bool {
 package func ignoreHangup() { signal(SIGHUP, SIG_IGN) }
 
 /// A value that is computed on a thread of its own.
-final class Background<Value: Sendable>: Sendable {
+package final class Background<Value: Sendable>: Sendable {
   private let result = Mutex<Result<Value, CommandFailure>?>(nil)
 
   init(_ body: @escaping @Sendable () throws(CommandFailure) -> Value) {
@@ -65,4 +65,4 @@ func startThread(_ body: @escaping @Sendable () -> Void) {
 }
 
 /// Sleeps the calling thread.
-func pause(milliseconds: Int) { usleep(UInt32(milliseconds) * 1000) }
+package func pause(milliseconds: Int) { usleep(UInt32(milliseconds) * 1000) }

@@ -93,25 +93,3 @@ import Testing
     for count in 1...3 { try expectOrder(count, at: world.connect(to: [3, 3, 3, 1]), world) }
   }
 }
-
-@Suite(.serialized) struct ProgressNightlyTests {
-  /// `CYCLADES_PROGRESS_SEEDS` is the number of seeds, or as `FIRST-LAST` selects some.
-  @Test func aMinorityStopsNothing() {
-    let bounds = (ProcessInfo.processInfo.environment["CYCLADES_PROGRESS_SEEDS"] ?? "100")
-      .split(separator: "-").compactMap { UInt64($0) }
-    for seed in (bounds.count > 1 ? bounds[0] : 1)...(bounds.last ?? 1) {
-      do { try ProgressRun(seed: seed).run() } catch { Issue.record("seed \(seed): \(error)") }
-    }
-  }
-
-  @Test(arguments: zip(HostBug.ofApps, ["runs Cyclades 0.2.0", "a second cluster"]))
-  func plantedBugIsFound(bug: HostBug, symptom: String) {
-    for seed: UInt64 in 1...300 {
-      do { try ProgressRun(seed: seed, plantedBug: bug).run() } catch {
-        #expect("\(error)".contains(symptom))
-        return print("\(bug): found by seed \(seed), \(error)")
-      }
-    }
-    Issue.record("\(bug) was not found")
-  }
-}

@@ -18,7 +18,7 @@ extension ServerTests {
 
     @Test("what one node has loaded, every node can call at once, and still after all have stopped")
     func everywhere() async throws {
-      try await withCluster(reactors: [NodeID(2): 2]) { cluster in
+      try await withCluster(reactors: [NodeID(2): 2], shards: 4) { cluster in
         var clients = try TestCluster.nodes.flatMap { node in
           // Connections of a node may be on different threads of its.
           try (0..<3).map { _ in try cluster.client(of: node) }

@@ -6,7 +6,7 @@ import Testing
 
 extension TestClient {
   /// The reply to a command whose words are separated by blanks.
-  fileprivate func run(_ line: String) throws -> Value {
+  func run(_ line: String) throws -> Value {
     try ask(all: line.split(separator: " ").map(String.init))
   }
 
@@ -19,14 +19,14 @@ extension TestClient {
   fileprivate func id() throws -> String { String("\(try run("CLIENT ID"))".dropFirst()) }
 
   /// A field of INFO, up to the first character that is not a digit.
-  fileprivate func figure(_ name: String) throws -> Int {
+  func figure(_ name: String) throws -> Int {
     let rest = try text("INFO").split(separator: name, maxSplits: 1).dropFirst().first
     return Int(rest?.dropFirst().prefix(while: \.isNumber) ?? "") ?? -1
   }
 }
 
 /// A node that stalls is left out of an answer, so these checks repeat their commands.
-private func expectEventually(
+func expectEventually(
   sourceLocation: SourceLocation = #_sourceLocation, _ condition: () throws -> Bool
 ) throws {
   let holds = try eventually(condition)
@@ -194,26 +194,4 @@ extension ServerTests {
     }
   }
 
-  @Suite("Limits on connections")
-  struct ClientLimitsNightlyTests {
-    @Test("idle clients and those that do not read are closed; blocked ones stay")
-    func limits() throws {
-      let server = try FakeServer()
-      defer { server.stop() }
-      let (admin, deaf) = (try server.client(), try server.client())
-      _ = try admin.ask("SET", "large", String(repeating: "x", count: 1 << 20))
-      #expect(
-        try admin.ask("CONFIG", "SET", "client-output-buffer-limit", "normal 256kb 0 0") == .ok)
-      try deaf.send(pipeline: Array(repeating: ["GET", "large"], count: 64))
-      try expectEventually { try admin.figure("client_output_buffer_limit_disconnections") > 0 }
-
-      let blocked = try server.client()
-      try blocked.send(["BLPOP", "list", "0"])
-      try admin.awaitBlocked(1)
-      #expect(try admin.run("CONFIG SET timeout 2") == .ok)
-      #expect(admin.isClosed())
-      _ = try server.client().run("RPUSH list x")
-      #expect(try blocked.read().elements.last == .bulk("x"))
-    }
-  }
 }

@@ -52,7 +52,7 @@ extension ServerTests {
 
     @Test("a script that was loaded by way of one node is known to all, until it is forgotten")
     func knownToAll() async throws {
-      try await withCluster(reactors: [NodeID(2): 2]) { cluster in
+      try await withCluster(reactors: [NodeID(2): 2], shards: 4) { cluster in
         let clients = try TestCluster.nodes.map { try cluster.client(of: $0) }
         let names = try (0..<3).map { number in
           try #require(try clients[0].ask("SCRIPT", "LOAD", "return \(number)").text)
@@ -79,7 +79,7 @@ extension ServerTests {
 
     @Test("what a script publishes is heard once on every node, whoever leads its shard")
     func publishing() async throws {
-      try await withCluster(reactors: [NodeID(2): 2]) { cluster in
+      try await withCluster(reactors: [NodeID(2): 2], shards: 4) { cluster in
         let listeners = try TestCluster.nodes.map { try cluster.client(of: $0) }
         for listener in listeners { _ = try listener.ask("SUBSCRIBE", "news") }
         let client = try cluster.client(of: NodeID(1))

@@ -12,6 +12,7 @@ extension ServerTests {
     @Test("a full node refuses what may need more, and takes it again when there is room")
     func limit() async throws {
       let cluster = try TestCluster()
+      cluster.shards = 4
       try await cluster.start()
       let client = try cluster.client(of: 1)
       let other = try cluster.client(of: 2)
@@ -19,7 +20,8 @@ extension ServerTests {
       for number in 0..<20 { #expect(try client.ask("SET", "k\(number)", value) == .ok) }
       // A copy that does not lead may lag behind what was acknowledged.
       func used() async throws -> Int { try await cluster.status(of: 1).memory?.usedBytes ?? 0 }
-      for _ in 0..<500 where try await used() <= 150_000 {
+      for _ in 0..<500 {
+        guard try await used() <= 150_000 else { break }
         try await Task.sleep(for: .milliseconds(20))
       }
       #expect(try await used() > 150_000)
@@ -37,13 +39,15 @@ extension ServerTests {
       #expect(try client.ask("SET", "k", "v") == .error(refusal))
       #expect(try client.ask("EXEC").isError("EXECABORT"))
       // The others hear of it.
-      for _ in 0..<500 where try other.ask("SET", "k", "v") == .ok {
+      for _ in 0..<500 {
+        guard try other.ask("SET", "k", "v") == .ok else { break }
         try await Task.sleep(for: .milliseconds(20))
       }
       #expect(try other.ask("SET", "k", "v") == .error(refusal))
       for number in 0..<15 { #expect(try client.ask("DEL", "k\(number)") == .integer(1)) }
       for client in [client, other] {
-        for _ in 0..<500 where try client.ask("SET", "k", "v") != .ok {
+        for _ in 0..<500 {
+          guard try client.ask("SET", "k", "v") != .ok else { break }
           try await Task.sleep(for: .milliseconds(20))
         }
         #expect(try client.ask("SET", "k", "v") == .ok)
@@ -74,42 +78,6 @@ extension ServerTests {
         try client.send(pipeline: (0..<300).map { ["COPY", "{t}", "{t}\($0)"] })
         let copies = try (0..<300).map { _ in try client.read() }.count { $0 == .integer(1) }
         #expect((8..<84).contains(copies))
-      }
-    }
-
-    @Test("with a policy keys go instead, whichever node has no room", arguments: [1, 2], [1, 4])
-    func eviction(full: NodeID, shards: Int) async throws {
-      try await withCluster(reactors: shards > 1 ? [1: 2] : [:], shards: shards) { cluster in
-        let client = try TestClient(port: cluster.clusterPort(of: full))
-        let limit = 300_000
-        #expect(
-          try client.ask(
-            "CONFIG", "SET", "maxmemory", "\(limit)", "maxmemory-policy", "allkeys-lru") == .ok)
-        #expect(
-          try client.ask("CONFIG", "GET", "maxmemory-policy")
-            == .array([.bulk("maxmemory-policy"), .bulk("allkeys-lru")]))
-        let value = String(repeating: "x", count: 900)
-        let other = try cluster.client(of: 3)
-        for first in stride(from: 0, to: 2000, by: 50) {
-          let keys = (first..<first + 50).flatMap { ["k\($0)", value] }
-          #expect(try other.ask(all: ["MSET"] + keys) == .ok)
-        }
-        func used(_ node: NodeID) async throws -> Int {
-          try await cluster.status(of: node).memory?.usedBytes ?? 0
-        }
-        for node in TestCluster.nodes {
-          for _ in 0..<500 where try await used(node) > limit {
-            try await Task.sleep(for: .milliseconds(20))
-          }
-          #expect(try await (limit * 9 / 10..<limit).contains(used(node)))
-        }
-        let evicted = try TestCluster.nodes.map { node in
-          let lines = try TestClient(port: cluster.clusterPort(of: node)).ask("INFO", "stats")
-            .text?.split(separator: "\r\n")
-          let line = lines?.first { $0.hasPrefix("evicted_keys:") }
-          return try #require(line.flatMap { Int($0.dropFirst("evicted_keys:".count)) })
-        }
-        #expect(evicted.reduce(0, +) > 1500)
       }
     }
 

@@ -4,7 +4,7 @@ import DequeModule
 ///
 /// Commands go out on *lanes*, one connection each. On a lane, commands are sent in order and up to
 /// a fixed number of them wait for their reply at a time.
-protocol LoadWorkload {
+package protocol LoadWorkload {
   /// What identifies a command when its outcome is known.
   associatedtype Operation
 
@@ -21,24 +21,31 @@ protocol LoadWorkload {
   mutating func lost(_ operation: Operation, lane: Int)
 }
 
-enum LoadPace: Equatable {
+package enum LoadPace: Equatable {
   case proceed
   case pause(milliseconds: Int)
 
   /// After an error.
-  static let backOff = pause(milliseconds: 5)
+  package static let backOff = pause(milliseconds: 5)
 }
 
 /// The shape of a load run.
-struct LoadShape: Sendable {
+package struct LoadShape: Sendable {
   /// The servers, all equal; lane *i* starts at server *i* modulo their number.
   var ports: [UInt16]
   /// The number of connections.
-  var lanes = 8
+  package var lanes: Int
   /// The pipeline depth of each connection.
-  var depth = 32
+  var depth: Int
   /// How long a command may wait for its reply before the connection is closed.
-  var timeout: Duration = .seconds(10)
+  package var timeout: Duration
+
+  package init(ports: [UInt16], lanes: Int = 8, depth: Int = 32, timeout: Duration = .seconds(10)) {
+    self.ports = ports
+    self.lanes = lanes
+    self.depth = depth
+    self.timeout = timeout
+  }
 }
 
 /// A closed-loop load generator for Redis-protocol servers: one thread, nonblocking sockets, poll.

@@ -1,6 +1,6 @@
 /// One reply of a Redis-protocol server, as a view of the bytes that hold it.
-struct LoadReply: ~Escapable {
-  enum Kind {
+package struct LoadReply: ~Escapable {
+  package enum Kind {
     case simple
     case error
     case integer
@@ -8,7 +8,7 @@ struct LoadReply: ~Escapable {
     case null
   }
 
-  let kind: Kind
+  package let kind: Kind
   /// The text of the reply, without type byte, length and line ends; empty for `null`.
   let payload: Span<UInt8>
 
@@ -22,13 +22,13 @@ struct LoadReply: ~Escapable {
   var bytes: [UInt8] { payload.indices.map { payload[$0] } }
 
   /// The payload as text; damaged UTF-8 is repaired, for messages only.
-  var text: String { String(decoding: bytes, as: UTF8.self) }
+  package var text: String { String(decoding: bytes, as: UTF8.self) }
 
   func payloadEquals(_ other: [UInt8]) -> Bool {
     payload.count == other.count && payload.indices.allSatisfy { payload[$0] == other[$0] }
   }
 
-  func payloadStarts(with prefix: String) -> Bool {
+  package func payloadStarts(with prefix: String) -> Bool {
     let prefix = prefix.utf8
     return payload.count >= prefix.count
       && zip(payload.indices, prefix).allSatisfy { payload[$0] == $1 }

@@ -1,7 +1,7 @@
 import Synchronization
 
 /// Runs a load on a thread of its own.
-func inBackground<Workload: LoadWorkload & Sendable>(
+package func inBackground<Workload: LoadWorkload & Sendable>(
   _ workload: Workload, _ shape: LoadShape
 ) -> Background<Workload> {
   Background { () throws(CommandFailure) in
@@ -13,7 +13,7 @@ func inBackground<Workload: LoadWorkload & Sendable>(
 
 extension Terminal {
   /// Shows progress until work on another thread is done.
-  func watch<Value>(
+  package func watch<Value>(
     _ work: Background<Value>, _ name: String, within limit: Duration,
     describe: () -> (fraction: Double?, text: String)
   ) throws -> Value {
@@ -30,7 +30,7 @@ extension Terminal {
   }
 
   /// Shows progress until a condition holds.
-  func watch(
+  package func watch(
     _ name: String, within limit: Duration, until isDone: () throws -> Bool,
     describe: () -> String
   ) throws {
@@ -47,7 +47,7 @@ extension Terminal {
 
 extension Terminal {
   /// Shows the number of successful commands for `time`.
-  func follow(_ load: LoadProgress, _ state: String, for time: Duration) {
+  package func follow(_ load: LoadProgress, _ state: String, for time: Duration) {
     let end = ContinuousClock.now + time
     while ContinuousClock.now < end {
       let count = load.succeeded.load(ordering: .relaxed)
@@ -58,7 +58,9 @@ extension Terminal {
 
   /// Waits until commands have succeeded for a second without a pause, and for at least 2.5 s in
   /// all.
-  func followUntilResumed(_ load: LoadProgress, _ state: String, within limit: Duration) throws {
+  package func followUntilResumed(_ load: LoadProgress, _ state: String, within limit: Duration)
+    throws
+  {
     let time = Stopwatch()
     var flowing = 0
     while flowing < 10 || time.seconds < 2.5 {
@@ -72,5 +74,5 @@ extension Terminal {
   }
 
   /// A check mark or a cross.
-  func mark(_ held: Bool) -> String { held ? styled("✓", .green) : styled("✗", .red) }
+  package func mark(_ held: Bool) -> String { held ? styled("✓", .green) : styled("✗", .red) }
 }

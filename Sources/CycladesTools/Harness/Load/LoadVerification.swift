@@ -1,7 +1,7 @@
 import Synchronization
 
 /// Reads every key once and compares it with the values that the write history allows.
-struct LoadVerification: LoadWorkload, Sendable {
+package struct LoadVerification: LoadWorkload, Sendable {
   private let history: WriteHistory
   private let laneCount: Int
   private var nextKey: [Int]
@@ -9,15 +9,15 @@ struct LoadVerification: LoadWorkload, Sendable {
   private let progress: LoadProgress
 
   /// Keys that were read, whatever they held.
-  private(set) var checkedCount = 0
+  package private(set) var checkedCount = 0
   /// Keys that hold the value of an uncertain write, which turned out to have happened.
-  private(set) var happenedCount = 0
+  package private(set) var happenedCount = 0
   /// Keys whose acknowledged write is gone.
-  private(set) var lostCount = 0
+  package private(set) var lostCount = 0
   /// Descriptions of the first few keys with wrong values.
-  private(set) var findings: [String] = []
+  package private(set) var findings: [String] = []
 
-  init(_ history: WriteHistory, lanes: Int, progress: LoadProgress) {
+  package init(_ history: WriteHistory, lanes: Int, progress: LoadProgress) {
     self.history = history
     self.progress = progress
     laneCount = lanes
@@ -25,7 +25,7 @@ struct LoadVerification: LoadWorkload, Sendable {
     retries = .init(repeating: [], count: lanes)
   }
 
-  mutating func next(lane: Int, into output: inout [UInt8]) -> Int? {
+  package mutating func next(lane: Int, into output: inout [UInt8]) -> Int? {
     if progress.isStopping.load(ordering: .relaxed) { return nil }
     if let key = retries[lane].popLast() {
       LoadWrite.appendGet(key, to: &output)
@@ -37,7 +37,7 @@ struct LoadVerification: LoadWorkload, Sendable {
     return nextKey[lane]
   }
 
-  mutating func complete(
+  package mutating func complete(
     _ key: Int, lane: Int, _ reply: borrowing LoadReply, sent: UInt64, now: UInt64
   ) -> LoadPace {
     if reply.kind == .error {
@@ -50,7 +50,7 @@ struct LoadVerification: LoadWorkload, Sendable {
     return .proceed
   }
 
-  mutating func lost(_ key: Int, lane: Int) { retries[lane].append(key) }
+  package mutating func lost(_ key: Int, lane: Int) { retries[lane].append(key) }
 
   private mutating func judge(_ key: Int, _ reply: borrowing LoadReply) {
     let acknowledged = history.acknowledged[key]

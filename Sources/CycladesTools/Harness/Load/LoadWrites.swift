@@ -1,30 +1,32 @@
-import Synchronization
+package import Synchronization
 
 /// State shared between a load run and the thread that watches it.
-final class LoadProgress: Sendable {
+package final class LoadProgress: Sendable {
   /// Successful commands so far.
-  let succeeded = Atomic<Int>(0)
+  package let succeeded = Atomic<Int>(0)
   /// Writes refused so far.
-  let refused = Atomic<Int>(0)
+  package let refused = Atomic<Int>(0)
   /// The longest time between two successes, in nanoseconds; the watcher may reset it.
-  let longestGap = Atomic<UInt64>(0)
+  package let longestGap = Atomic<UInt64>(0)
   /// When set, no new command is sent; those that wait for a reply are still awaited.
-  let isStopping = Atomic<Bool>(false)
+  package let isStopping = Atomic<Bool>(false)
+
+  package init() {}
 }
 
 /// Writes keys with `SET`: each once, or in a loop until stopped.
 ///
 /// A key belongs to one lane, so two writes of it are never in flight on two live connections. A
 /// refused or lost write is retried with a new sequence number.
-struct LoadWrites: LoadWorkload, Sendable {
-  private(set) var history: WriteHistory
-  private(set) var latency = LoadHistogram()
+package struct LoadWrites: LoadWorkload, Sendable {
+  package private(set) var history: WriteHistory
+  package private(set) var latency = LoadHistogram()
   /// Error replies that say the write was not done.
-  private(set) var refusedCount = 0
+  package private(set) var refusedCount = 0
   /// Writes without a reply, or with one that leaves the outcome open.
-  private(set) var uncertainCount = 0
+  package private(set) var uncertainCount = 0
   /// The first error reply, verbatim.
-  private(set) var firstError: String?
+  package private(set) var firstError: String?
   private let start: UInt64
   private var lastAcknowledgement: UInt64
 
@@ -34,7 +36,7 @@ struct LoadWrites: LoadWorkload, Sendable {
   private var retries: [[Int]]
   private let progress: LoadProgress
 
-  init(_ history: WriteHistory, lanes: Int, isEndless: Bool, progress: LoadProgress) {
+  package init(_ history: WriteHistory, lanes: Int, isEndless: Bool, progress: LoadProgress) {
     self.history = history
     self.isEndless = isEndless
     self.progress = progress
@@ -48,7 +50,7 @@ struct LoadWrites: LoadWorkload, Sendable {
   /// Seconds from the creation of the workload to the last acknowledged write.
   var seconds: Double { Double(lastAcknowledgement - start) / 1e9 }
 
-  mutating func next(lane: Int, into output: inout [UInt8]) -> LoadWrite? {
+  package mutating func next(lane: Int, into output: inout [UInt8]) -> LoadWrite? {
     if progress.isStopping.load(ordering: .relaxed) { return nil }
     guard let key = retries[lane].popLast() ?? advance(lane) else { return nil }
     let write = LoadWrite(key: key, sequence: history.issue(key))
@@ -63,7 +65,7 @@ struct LoadWrites: LoadWorkload, Sendable {
     return nextKey[lane]
   }
 
-  mutating func complete(
+  package mutating func complete(
     _ write: LoadWrite, lane: Int, _ reply: borrowing LoadReply, sent: UInt64, now: UInt64
   ) -> LoadPace {
     if reply.kind == .simple && reply.payloadStarts(with: "OK") {
@@ -85,7 +87,7 @@ struct LoadWrites: LoadWorkload, Sendable {
     return .backOff
   }
 
-  mutating func lost(_ write: LoadWrite, lane: Int) {
+  package mutating func lost(_ write: LoadWrite, lane: Int) {
     uncertainCount += 1
     history.markUncertain(write)
     retries[lane].append(write.key)

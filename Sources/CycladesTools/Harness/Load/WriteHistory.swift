@@ -5,7 +5,7 @@ import CycladesPaxos
 /// A key is a number; each write of it has a sequence number, and the value says both. A write is
 /// *acknowledged*, *refused* (it did not happen and never will), or *uncertain*: its reply never
 /// came, so it may have happened, or may yet happen.
-struct WriteHistory: Sendable {
+package struct WriteHistory: Sendable {
   /// The last sequence number issued, by key; 0 for none.
   private var issued: [UInt32]
   /// The last sequence number acknowledged, by key; 0 for none.
@@ -13,36 +13,41 @@ struct WriteHistory: Sendable {
   /// Sequence numbers whose outcome is not known, by key.
   private(set) var uncertain: [Int: [UInt32]] = [:]
 
-  init(keyCount: Int) {
+  package init(keyCount: Int) {
     issued = .init(repeating: 0, count: keyCount)
     acknowledged = issued
   }
 
-  var keyCount: Int { issued.count }
+  package var keyCount: Int { issued.count }
 
   /// How many keys have an acknowledged value.
   var acknowledgedKeyCount: Int { acknowledged.count { $0 > 0 } }
 
-  mutating func issue(_ key: Int) -> UInt32 {
+  package mutating func issue(_ key: Int) -> UInt32 {
     issued[key] += 1
     return issued[key]
   }
 
-  mutating func acknowledge(_ write: LoadWrite) {
+  package mutating func acknowledge(_ write: LoadWrite) {
     acknowledged[write.key] = max(acknowledged[write.key], write.sequence)
   }
 
-  mutating func markUncertain(_ write: LoadWrite) {
+  package mutating func markUncertain(_ write: LoadWrite) {
     uncertain[write.key, default: []].append(write.sequence)
   }
 }
 
 /// One write of one key.
-struct LoadWrite {
+package struct LoadWrite {
   var key: Int
   var sequence: UInt32
 
-  static func appendKey(_ key: Int, to output: inout [UInt8]) {
+  package init(key: Int, sequence: UInt32) {
+    self.key = key
+    self.sequence = sequence
+  }
+
+  package static func appendKey(_ key: Int, to output: inout [UInt8]) {
     output += "demo:".utf8
     appendDigits(UInt64(key), base: 10, width: 8, to: &output)
   }
@@ -64,7 +69,7 @@ struct LoadWrite {
     return value
   }
 
-  func appendSet(to output: inout [UInt8]) {
+  package func appendSet(to output: inout [UInt8]) {
     output += "*3\r\n$3\r\nSET\r\n$13\r\n".utf8
     Self.appendKey(key, to: &output)
     output += "\r\n$64\r\n".utf8

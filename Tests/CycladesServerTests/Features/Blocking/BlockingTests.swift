@@ -361,7 +361,8 @@ extension ServerTests {
           if try other.ask("INFO", "stats").text?.contains("pops_put_back:1") == true { break }
           other.pause(milliseconds: 5)
         }
-        for _ in 0..<2000 where try other.ask("LLEN", "l") != .integer(5) {
+        for _ in 0..<2000 {
+          guard try other.ask("LLEN", "l") != .integer(5) else { break }
           other.pause(milliseconds: 5)
         }
         #expect(try other.ask("LRANGE", "l", "0", "-1") == .array(elements.map { .bulk($0) }))

@@ -173,7 +173,8 @@ extension ServerTests {
           #expect(try asker.ask("PUBSUB", "NOSUCH").isError("ERR"))
           #expect(try asker.ask("PUBSUB", "NUMPAT", "1").isError("ERR"))
         }
-        for _ in 0..<1000 where try asker.ask("PUBSUB", "CHANNELS") != .array([]) {
+        for _ in 0..<1000 {
+          guard try asker.ask("PUBSUB", "CHANNELS") != .array([]) else { break }
           asker.pause(milliseconds: 10)
         }
         #expect(try asker.ask("PUBSUB", "CHANNELS") == .array([]))

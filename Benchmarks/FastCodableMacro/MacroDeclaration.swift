@@ -1,0 +1,1 @@
+../../Sources/CycladesState/Coding/Fast/MacroDeclaration.swift
