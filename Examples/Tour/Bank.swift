@@ -31,8 +31,8 @@ func runBankNode() async throws -> Never {
 }
 
 /// Kills a node amid transfers. None of them may fail, get lost or happen twice.
-func moveMoney(firstPort: UInt16?, in workspace: Workspace) async throws {
-  let addresses = try await freeAddresses(count: 3, from: firstPort)
+func moveMoney(ports: ArraySlice<UInt16>, in workspace: Workspace) async throws {
+  let addresses = ports.map { "127.0.0.1:\($0)" }
   let peers = zip(1...3, addresses).map { "\($0)=\($1)" }.joined(separator: ",")
   for node in 1...3 {
     try workspace.start(

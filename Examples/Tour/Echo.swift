@@ -1,7 +1,7 @@
 import CycladesTransport
 import Logging
 
-/// Sends lines to an echo server, and compares what comes back. Port 0 is any free port.
+/// Sends lines to an echo server, and compares what comes back.
 func exchangeBytes(port: UInt16) async throws {
   let logger = Logger(label: "echo")
   try await withReactors(count: 1, logger: logger) { reactors in

@@ -2,7 +2,7 @@ import CycladesMapReduce
 import Foundation
 import Logging
 
-/// Counts what stands between white space. The C core combines, shuffles and merges the pairs.
+/// Counts what stands between ASCII white space. The C core combines, shuffles and merges the pairs.
 struct Words: CombiningJob {
   typealias Combine = Sum<Int>
   static let name = "words"
@@ -29,6 +29,9 @@ func countWords(of files: [String], in workspace: Workspace) throws {
   }
   for warning in summary.warnings { show("Warning: \(warning)") }
   show("Read \(summary.inputBytes) bytes of \(files.joined(separator: ", "))")
+  if files.contains(where: { (try? FileManager.default.contentsOfDirectory(atPath: $0)) != nil }) {
+    show("\(summary.inputFiles) files; names in folders that begin with . or _ are skipped")
+  }
 
   var total = 0
   var top: [(count: Int, word: String)] = []
@@ -39,9 +42,13 @@ func countWords(of files: [String], in workspace: Workspace) throws {
     top = Array(top.sorted { (-$0.count, $0.word) < (-$1.count, $1.word) }.prefix(5))
   }
   for (count, word) in top { show("\(count) × \(String(word.prefix(60)).debugDescription)") }
+  if top.contains(where: { $0.word.contains("\u{FFFD}") }) {
+    show("\u{FFFD} stands for bytes that are not UTF-8. They were counted as they are.")
+  }
   try check(
     total == summary.pairs,
-    "the counts of \(summary.outputRecords) distinct words add up to the \(summary.pairs) read")
+    "the counts of \(summary.outputRecords) distinct words add up to the \(summary.pairs) words read"
+  )
 }
 
 /// Reads a job's part files, which have a line of word, tab and count for each word.

@@ -63,17 +63,22 @@ class TourTests(unittest.TestCase):
             (self.folder / name).write_bytes(content)
         output = self.finish(self.start(*(self.folder / name for name in files)), 0)
         self.assertIn('3 × "to"\n   2 × "be"', output)
-        self.assertIn("8 distinct words add up to the 11 read", output)
+        self.assertIn("8 distinct words add up to the 11 words read", output)
+        self.assertIn("not UTF-8", output)
         self.assertNotIn("\x1b", output)
 
     def test_missing_file_is_named_before_the_first_stop(self):
         self.assertRegex(self.finish(self.start("absent.txt"), 1), "^error: .*absent.txt.*no such file")
 
+    def test_pipe_is_refused_before_the_first_stop(self):
+        os.mkfifo(self.folder / "pipe")
+        self.assertRegex(self.finish(self.start(self.folder / "pipe"), 1), "^error: .*it is a pipe")
+
     def test_taken_ports_are_named(self):
         for offset in (0, 2):
             first = free_range(4)
             with socket.create_server(("127.0.0.1", first + offset)):
-                self.assertRegex(self.finish(self.start("--port", first), 1), f"error: .*:{first + offset}.*in use")
+                self.assertRegex(self.finish(self.start("--port", first), 1), f"error: .*:{first + offset}.*in use.*--port")
 
     def test_interrupts(self):
         for stage in ("1. Storage", "3. Consistency", "Three nodes listen"):

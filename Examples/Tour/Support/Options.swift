@@ -4,7 +4,8 @@ struct Options {
   private static let usage = """
     usage: make tour ARGS="[--port NUMBER] [FILE...]"
 
-      FILE           Files or folders whose words to count; by default the clone's README.md.
+      FILE           Files or folders whose words to count; by default the clone's LICENSE.
+                     In folders, names that begin with . or _ are skipped.
                      Put a name with spaces in single quotes. `--input FILE` is the same.
       --port NUMBER  Use this port of 127.0.0.1 and the next three, instead of any free ones.
     """
@@ -36,13 +37,23 @@ struct Options {
       }
     }
     if files.isEmpty {
-      files = [URL(filePath: #filePath).appending(path: "../../../../README.md").standardized.path]
+      files = [URL(filePath: #filePath).appending(path: "../../../../LICENSE").standardized.path]
     }
     // The job would say so too, but only at the last stop.
-    for file in files where !FileManager.default.isReadableFile(atPath: file) {
-      let cause =
-        FileManager.default.fileExists(atPath: file) ? "permission denied" : "no such file"
-      throw Failure("cannot read '\(file)': \(cause)\n\(Self.usage)")
+    for file in files {
+      if let cause = Self.problem(with: file) {
+        throw Failure("cannot read '\(file)': \(cause)\n\(Self.usage)")
+      }
     }
+  }
+
+  private static func problem(with file: String) -> String? {
+    guard FileManager.default.fileExists(atPath: file) else { return "no such file" }
+    guard FileManager.default.isReadableFile(atPath: file) else { return "permission denied" }
+    let target = URL(filePath: file).resolvingSymlinksInPath().path
+    let type =
+      try? FileManager.default.attributesOfItem(atPath: target)[.type] as? FileAttributeType
+    if type == .typeRegular || type == .typeDirectory { return nil }
+    return "it is a pipe or a device. Save its text in a file"
   }
 }

@@ -45,7 +45,9 @@ final class Workspace: Sendable {
       self.abort("error: node \(node) ended with status \(process.terminationStatus)", status: 1)
     }
     try nodes.withLock {
-      try process.run()
+      do { try process.run() } catch {
+        throw Failure("cannot start node \(node). Check `ulimit -n` and `ulimit -u`: \(error)")
+      }
       $0[node] = process
     }
   }
