@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import fcntl
 import fnmatch
+import os
 import signal
 import sys
 import time
@@ -49,6 +50,7 @@ class Scheduler:
         finally:
             for attempt in self._running:
                 attempt.stop()
+                attempt.result.verdict = Verdict.INTERRUPTED
                 self._results.record(attempt.step.name, attempt.result)
         self._report("interrupted" if signals else "done")
 
@@ -78,21 +80,26 @@ class Scheduler:
     def _finish(self, attempt: Attempt) -> None:
         name, result = attempt.step.name, attempt.result
         self._running.remove(attempt)
-        self._has_passed[name] = result.verdict is Verdict.PASSED
-        if not self._has_passed[name]:
-            say("\n".join(attempt.log.read_text(errors="replace").splitlines()[-30:]))
-            say(f"The log is {attempt.log.relative_to(ROOT)}. To run this alone: {attempt.replay}")
-        elif self._plan.digests([attempt.step])[name] != result.digest:
+        changed = self._plan.changed_files(attempt.step, attempt.started)
+        if result.verdict is Verdict.PASSED and (changed or self._plan.digests([attempt.step])[name] != result.digest):
             result.verdict = Verdict.OUTDATED
+        self._has_passed[name] = result.verdict is Verdict.PASSED
         self._results.record(name, result)
         self._report(f"{name}: {result.verdict} in {clock(result.seconds)}")
+        if result.verdict is Verdict.OUTDATED:
+            say(f"Changed during this run: {', '.join(changed[:5]) or 'its sources or its commands'}")
+        elif not self._has_passed[name]:
+            say("\n".join(attempt.log.read_text(errors="replace").splitlines()[-30:]))
+            say(f"The log is {attempt.log.relative_to(ROOT)}. To run this alone: {attempt.replay}")
+        if result.verdict is Verdict.TIMED_OUT:
+            say("If the step is only slow on this machine, raise --budget.")
 
     def _report(self, text: str) -> None:
         say(f"[{clock(time.monotonic() - self._started)}, {len(self._has_passed)}/{len(self._digests)}] {text}")
 
 
 def parse_arguments(checks: list[str]) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="make nightly ARGS=...", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make nightly", usage='make nightly ARGS="[OPTION...] [STEP...]"', description=__doc__)
     parser.add_argument("steps", nargs="*", metavar="STEP", help="only these, also as in 'fuzz-*'")
     parser.add_argument("--status", action="store_true", help="print the table, and run nothing")
     parser.add_argument("--again", action="store_true", help="also run what has passed, with new seeds")
@@ -101,6 +108,8 @@ def parse_arguments(checks: list[str]) -> argparse.Namespace:
     options = parser.parse_intermixed_args()
     if not 0 < options.budget <= 10_000:
         parser.error("--budget must be above 0 and at most 10000")
+    if "FIRST_SEED" in os.environ:
+        parser.error("it draws its own seeds. To choose one, run the step alone, as in `make simulate-nodes FIRST_SEED=7`")
     for pattern in options.steps:
         if not fnmatch.filter(checks, pattern):
             parser.error(f"no step matches '{pattern}'. Choose from: {', '.join(sorted(checks))}")

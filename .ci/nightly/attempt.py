@@ -10,7 +10,6 @@ import shlex
 import signal
 import subprocess
 import time
-import uuid
 from pathlib import Path
 
 from results import Result, Verdict
@@ -40,26 +39,27 @@ class Attempt:
     def __init__(self, plan: Plan, step: Step, digest: str, budget: float, log: Path, seed: int | None) -> None:
         self.step = step
         self.log = log
-        # This stays on record if the runner is killed.
-        self.result = Result(Verdict.INTERRUPTED, digest)
+        self.result = Result(Verdict.UNFINISHED, digest)
         self._plan = plan
         self._budget = budget
         self._time_left = TIMEOUT_FACTOR * budget
         self._polled = time.monotonic()
         # In the environment of all its processes, also of those that leave its process group.
-        self._mark = uuid.uuid4().hex
+        self._mark = str(log)
+        # A runner that was killed may have left some.
+        self._kill_marked()
+        self.started = time.time()
         log.write_text("")
         self._start_round(seed)
 
     def _start_round(self, seed: int | None = None) -> None:
         seed = seed or random.randrange(1, 1_000_000_000)
-        words = ["make", self.step.name, *(f"{name}={size}" for name, size in self.step.sizes.items())]
-        words += [f"ARGS={self.step.args}"] if self.step.args else []
+        command = self._plan.command(self.step)
         if self.step.seeded:
             self.result.seeds.append(seed)
-            words.append(f"FIRST_SEED={seed}")
-        self.replay = shlex.join(words)
-        command = self._plan.command(self.step, seed)
+            command.append(f"FIRST_SEED={seed}")
+        self.replay = shlex.join(command)
+        command += self._plan.without_builds(self.step)
         with self.log.open("a") as output:
             print(f"==> {self.replay}", file=output, flush=True)
             self._round_offset = output.tell()
@@ -67,7 +67,7 @@ class Attempt:
                 # A nice value would not do: as root, SwiftPM's compilers do not keep it.
                 command if self.step.slots else ["chrt", "--idle", "0", *command],
                 cwd=ROOT,
-                env=self._plan.environment(self.step) | {"NIGHTLY_STEP": self._mark},
+                env=self._plan.environment | {"NIGHTLY_STEP": self._mark},
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
@@ -118,7 +118,10 @@ class Attempt:
     def _kill_leftovers(self) -> None:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self._process.pid, signal.SIGKILL)
+        self._kill_marked()
+
+    def _kill_marked(self) -> None:
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with contextlib.suppress(OSError):
-                if f"NIGHTLY_STEP={self._mark}".encode() in Path("/proc", pid, "environ").read_bytes():
+                if f"NIGHTLY_STEP={self._mark}\0".encode() in Path("/proc", pid, "environ").read_bytes():
                     os.kill(int(pid), signal.SIGKILL)

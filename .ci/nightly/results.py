@@ -15,6 +15,8 @@ class Verdict(StrEnum):
     TIMED_OUT = "TIMED OUT"
     NO_CASES = "RAN NO CASE"
     SKIPPED = "SKIPPED CASES"
+    # It is running, or its runner was killed.
+    UNFINISHED = "unfinished"
     INTERRUPTED = "interrupted"
     OUTDATED = "outdated"
     NOT_RUN = "not run"

@@ -5,14 +5,16 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+import shlex
 import subprocess
+import tempfile
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 # Variables that select or change what tests do.
-TEST_VARIABLES = re.compile(r"CYCLADES_|TABLE_|FILTER$|(REDIS|VALKEY)_SERVER$|PARQUET_TESTING$")
+TEST_VARIABLES = re.compile(r"CYCLADES_|TABLE_|FILTER$|\w+SAN_OPTIONS$|(REDIS|VALKEY)_SERVER$|PARQUET_TESTING$")
 # The closing lines of unittest, of Tests/Runner and of libFuzzer.
 USUAL_CASES = r"^(?:Ran (?=\d+ tests? in )|(?=\d+ passed, )|stat::number_of_executed_units: )(\d+)"
 
@@ -43,7 +45,14 @@ class Plan:
         self.steps = {name: Step(name, is_build=True, **fields) for name, fields in tables["builds"].items()}
         self.steps |= {name: Step(name, **fields) for name, fields in tables["checks"].items()}
         self._groups: dict[str, str] = tables["files"]
-        self._compiler = subprocess.getoutput("swift --version")
+        # The compiler leaves a temporary folder.
+        with tempfile.TemporaryDirectory() as folder:
+            self._compiler = subprocess.getoutput(f"TMPDIR={shlex.quote(folder)} swift --version")
+        # Variables on the command line of `make nightly` override the sizes. Its flags, such as -i, do not apply.
+        assignments = re.findall(r"(\w+)=((?:\\.|\S)*)", os.environ.get("MAKEFLAGS", "").partition(" -- ")[2])
+        self._overrides = {name: re.sub(r"\\(.)", r"\1", value) for name, value in assignments if name != "ARGS"}
+        self.environment = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "ARGS")}
+        self.environment |= {"JOBS": "1", "PYTHONUNBUFFERED": "1"}
 
     def with_builds(self, steps: list[Step]) -> list[Step]:
         names = [step.name for step in steps]
@@ -51,19 +60,22 @@ class Plan:
             names += [other for other in self.steps[name].needs if other not in names]
         return [step for step in self.steps.values() if step.name in names]
 
-    def command(self, step: Step, seed: int) -> list[str]:
-        # A build that ran again could replace a program while another step uses it.
-        built = [f"--assume-old={other.name}" for other in self.with_builds([step]) if other is not step]
-        if "--assume-old=built-all-tests" in built:
-            built += ["--assume-old=built-tests", "--assume-old=built-examples"]
-        seeds = [f"FIRST_SEED={seed}"] if step.seeded else []
-        return ["make", "--no-print-directory", *built, step.name, f"ARGS={step.args}", *seeds]
+    def command(self, step: Step) -> list[str]:
+        """What runs the step alone, with its builds."""
+        variables = step.sizes | self._overrides | ({"ARGS": step.args} if step.args else {})
+        return ["make", step.name, *(f"{name}={value}" for name, value in variables.items())]
 
-    def environment(self, step: Step) -> dict[str, str]:
-        """Variables on the command line of `make nightly` override the sizes. Its flags, such as -i, do not apply."""
-        overrides = "".join(os.environ.get("MAKEFLAGS", "").partition(" -- ")[1:])
-        sizes = {name: str(size) for name, size in step.sizes.items()}
-        return {**os.environ, **sizes, "JOBS": "1", "MAKEFLAGS": overrides, "PYTHONUNBUFFERED": "1"}
+    def without_builds(self, step: Step) -> list[str]:
+        """Flags for make. A build that ran again could replace a program while another step uses it."""
+        built = [other.name for other in self.with_builds([step]) if other is not step]
+        if "built-all-tests" in built:
+            built += ["built-tests", "built-examples"]
+        return ["--no-print-directory", *(f"--assume-old={name}" for name in built)]
+
+    def changed_files(self, step: Step, since: float) -> list[str]:
+        """Also those that were changed back."""
+        own = [path for path, group in self._files().items() if group in ["", *step.reads]]
+        return [path for path in own if (ROOT / path).stat().st_ctime > since]
 
     def digests(self, steps: list[Step]) -> dict[str, str]:
         """For each step, a hash of its files, the compiler, and the commands that make runs for it and its builds."""
@@ -72,20 +84,30 @@ class Plan:
         variables = sorted(item for item in os.environ.items() if TEST_VARIABLES.match(item[0]) and item[1])
         digests = {}
         for step in steps:
-            dry_run = ["make", "--dry-run", "--no-print-directory", step.name, f"ARGS={step.args}"]
-            commands = subprocess.run(dry_run, cwd=ROOT, env=self.environment(step), capture_output=True, check=False)
+            dry_run = [*self.command(step), "--dry-run", "--no-print-directory"]
+            commands = subprocess.run(dry_run, cwd=ROOT, env=self.environment, capture_output=True, check=False)
             files = [groups[name] for name in ["", *step.reads]]
             inputs = (files, commands.stdout, exports, variables, self._compiler)
             digests[step.name] = hashlib.sha256(repr(inputs).encode()).hexdigest()
         return digests
 
+    def _files(self) -> dict[str, str]:
+        """Each source with its group, or "". Untracked files count, except at the top, where logs and notes land."""
+
+        def listed(*flags: str) -> list[str]:
+            return os.fsdecode(subprocess.check_output(["git", "ls-files", "-z", *flags], cwd=ROOT)).split("\0")
+
+        paths = listed() + [path for path in listed("--others", "--exclude-standard") if "/" in path]
+        return {
+            path: next((name for name, pattern in self._groups.items() if re.match(pattern, path)), "")
+            for path in sorted(paths)
+            if (ROOT / path).is_file()
+        }
+
     def _file_digests(self) -> dict[str, str]:
-        """A hash of each group of files, and under "" of all others. Changes count before they are committed."""
-        listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
         hashes = {name: hashlib.sha256() for name in ["", *self._groups]}
-        for entry in sorted(set(subprocess.check_output(listing, cwd=ROOT).split(b"\0"))):
-            path = os.fsdecode(entry)
-            if (ROOT / path).is_file():
-                group = next((name for name, pattern in self._groups.items() if re.match(pattern, path)), "")
-                hashes[group].update(entry + hashlib.sha256((ROOT / path).read_bytes()).digest())
+        for path, group in self._files().items():
+            file = ROOT / path
+            content = hashlib.sha256(file.read_bytes()).hexdigest()
+            hashes[group].update(repr((path, os.access(file, os.X_OK), content)).encode())
         return {name: value.hexdigest() for name, value in hashes.items()}

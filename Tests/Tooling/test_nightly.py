@@ -1,6 +1,7 @@
 """The runner of `make nightly`, on a Makefile of small steps."""
 
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -9,6 +10,7 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
+from unittest import mock
 
 ROOT = Path(__file__).resolve().parents[2]
 MAKEFILE = """
@@ -28,7 +30,7 @@ skips tolerant:
 skips-all:
 	@printf 'Ran 2 tests in 0.0s\\nOK (skipped=2)\\n'
 edits:
-	@echo more >>source; $(PASS)
+	@sleep 0.1; echo more >>source; : >source; $(PASS)
 hangs:
 	@$(PASS); setsid sleep 600 & echo $$! >.build/pid; trap 'exit 0' INT; wait
 """
@@ -60,6 +62,9 @@ class NightlyTests(unittest.TestCase):
         for name, text in {"Makefile": MAKEFILE, ".ci/nightly/steps.toml": STEPS, ".gitignore": ".build"}.items():
             (self.root / name).write_text(text)
         subprocess.run(["git", "init", "--quiet", self.root], check=True)
+        for name in ("page", "source"):
+            (self.root / name).touch()
+        subprocess.run(["git", "add", "."], cwd=self.root, check=True)
 
     def start(self, *arguments):
         (self.root / ".build/ran").write_text("")
@@ -92,21 +97,36 @@ class NightlyTests(unittest.TestCase):
         for file, text, expected in [
             ("page", "new", ["built", "pages"]),
             ("source", "new", everything),
+            (".ci/untracked", "new", everything),
+            ("nightly.log", "new", []),
             ("Makefile", MAKEFILE + "other:\n", []),
             ("Makefile", MAKEFILE + "SIZE = 2\n", everything),
         ]:
             (self.root / file).write_text(text)
             self.assertCountEqual(self.ran("p*"), expected, text)
         self.assertCountEqual(self.ran("p*", "--again"), everything)
+        (self.root / "source").chmod(0o755)
+        self.assertCountEqual(self.ran("p*"), everything)
+
+    def test_overridden_sizes_are_logged(self):
+        self.enterContext(mock.patch.dict(os.environ, MAKEFLAGS=r"i -- ARGS=plain SIZE=1\ 2"))
+        self.ran("plain")
+        self.assertIn("make plain 'SIZE=1 2'\n", (self.root / ".build/nightly/plain.log").read_text())
+
+    def test_the_next_run_ends_what_a_killed_one_left(self):
+        with self.start("hangs") as runner:
+            pid = self.hung_process()
+            runner.kill()
+        self.finish(self.start("hangs", "--budget", "0.01"), 1)
+        self.assert_ended(pid)
 
     def test_exit_status_zero_is_not_enough(self):
         expected = {"skips": "SKIPPED CASES", "tolerant": "passed"}
         expected |= dict.fromkeys(["silent", "empty", "skips-all"], "RAN NO CASE")
         self.assertEqual(self.finish(self.start(*expected), 1), expected)
 
-    def test_sources_that_change_during_a_step(self):
+    def test_sources_that_change_and_change_back_during_a_step(self):
         self.finish(self.start("edits"), 1)
-        (self.root / "source").unlink()
         self.assertEqual(self.finish(self.start("edits", "--status"), 1), {"edits": "outdated"})
 
     def test_failed_build_stops_only_its_checks(self):
