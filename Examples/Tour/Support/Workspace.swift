@@ -14,7 +14,11 @@ final class Workspace: Sendable {
       signalSources.withLock {
         let source = DispatchSource.makeSignalSource(signal: number)
         source.setEventHandler { self.abort("interrupted", status: 128 + number) }
+        // A signal is lost until another thread has registered its source.
+        let registered = DispatchSemaphore(value: 0)
+        source.setRegistrationHandler { registered.signal() }
         source.activate()
+        registered.wait()
         $0.append(source)
       }
     }
