@@ -67,11 +67,7 @@ import Testing
     }
     #expect(await faulty.logStatus()?.audits.begunAnew == 1)
     for _ in 0..<10 { _ = try await writer.propose(bytes(1)) }
-    for _ in 0..<500 {
-      guard await faulty.status()?.applied != writer.status()?.applied else { break }
-      try await Task.sleep(for: .milliseconds(20))
-    }
-    #expect(await faulty.status()?.applied == writer.status()?.applied)
+    #expect(try await faulty.catchesUp(with: writer))
     #expect(integer(try await faulty.read([])) == 60)
     for other in 0..<3 where other != position {
       #expect(await replicas[other].logStatus()?.audits == AuditCounts())

@@ -111,12 +111,7 @@ struct ReplicaTests {
     #expect(integer(try await survivor.read([])) == 301)
     // The one that was away catches up with what it missed.
     let back = try await cluster.start(victim)
-    for _ in 0..<500 {
-      let (mine, other) = (await back.status()?.applied ?? 0, await survivor.status()?.applied)
-      if mine > 0 && mine == other { break }
-      try await Task.sleep(for: .milliseconds(20))
-    }
-    #expect(await back.status()?.applied == survivor.status()?.applied)
+    #expect(try await back.catchesUp(with: survivor))
     await back.stop()
     for (position, replica) in replicas.enumerated() where position != victim {
       await replica.stop()

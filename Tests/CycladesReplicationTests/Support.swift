@@ -160,3 +160,16 @@ final class CounterCluster: Sendable {
     return replicas
   }
 }
+
+extension Replica {
+  /// Whether both reach the same applied slot within ten seconds. They need not stay there, because
+  /// a leader appends entries of its own, such as no-ops.
+  func catchesUp(with other: Replica) async throws -> Bool {
+    for _ in 0..<500 {
+      let applied = await status()?.applied ?? 0
+      if applied > 0, await other.status()?.applied == applied { return true }
+      try await Task.sleep(for: .milliseconds(20))
+    }
+    return false
+  }
+}
