@@ -102,14 +102,14 @@ struct NodeSeeds {
   }
 
   /// Plants each bug of the store and of its host, or those with some names, and prints the first seed
-  /// that finds it.
-  func findBugs(named names: [String]) throws {
+  /// that finds it. A bug's known seed is tried before the others.
+  func findBugs(named names: [String], knownSeeds: [String: UInt64]) throws {
     try Restart.withDeterministicHashing()
     let ofStore =
       TransactionBug.allCases.dropLast(TransactionBug.interactive.count).map(\.rawValue)
       + HostBug.ofStore.map(\.rawValue)
     let all = isCache ? HostBug.ofCaches.map(\.rawValue) : ofStore
-    if let unknown = names.first(where: { !all.contains($0) }) {
+    if let unknown = (names + knownSeeds.keys.sorted()).first(where: { !all.contains($0) }) {
       throw ValidationError("unknown bug '\(unknown)'. Choose from \(all.joined(separator: ", "))")
     }
     var isAnyMissed = false
@@ -118,9 +118,12 @@ struct NodeSeeds {
       (options.plantedBug, options.plantedHostBug) = (.init(rawValue: bug), .init(rawValue: bug))
       options.isSteady = isSteady
       options.isCache = isCache
-      if let report = try runAll(options).failures.min(by: { $0.seed < $1.seed }),
-        let failure = report.failure
-      {
+      var report = try knownSeeds[bug].map { try NodeSimulation(seed: $0, options: options).run() }
+      if report?.failure == nil {
+        if let report { print("\(bug): its known seed \(report.seed) misses it; searching") }
+        report = try runAll(options).failures.min { $0.seed < $1.seed }
+      }
+      if let report, let failure = report.failure {
         print(
           "\(bug): found by seed \(report.seed), \(failure.message.prefix { $0 != "\n" }.prefix(100))"
         )

@@ -68,6 +68,12 @@ struct SimulateCommand: ParsableCommand {
   var bug: [String] = []
 
   @Option(
+    help: ArgumentHelp(
+      "With --nodes and --bugs, try this seed for a bug before searching.", valueName: "name=seed"),
+    transform: parseKnownSeed)
+  var knownSeed: [(bug: String, seed: UInt64)] = []
+
+  @Option(
     parsing: .upToNextOption,
     help: ArgumentHelp(
       "Simulate clusters of so many nodes, with 16 shards per node, that lose a zone.",
@@ -90,6 +96,9 @@ struct SimulateCommand: ParsableCommand {
     guard bug.isEmpty || nodes && bugs else {
       throw ValidationError("--bug needs --nodes and --bugs")
     }
+    guard knownSeed.isEmpty || nodes && bugs else {
+      throw ValidationError("--known-seed needs --nodes and --bugs")
+    }
     guard !nodes || (replay == nil && shrink == nil && scenario == .swarm) else {
       throw ValidationError(
         "--nodes cannot be combined with --scenario, --replay or --shrink")
@@ -109,7 +118,7 @@ struct SimulateCommand: ParsableCommand {
       return try NodeSeeds(
         seed: nil, first: first, count: seeds, jobs: jobs, isSteady: steady, isCache: cache
       )
-      .findBugs(named: bug)
+      .findBugs(named: bug, knownSeeds: Dictionary(knownSeed) { $1 })
     }
     if nodes {
       for isSteady in loads {
@@ -315,6 +324,14 @@ struct DetectionTally: CustomStringConvertible {
 private func spaces(_ count: Int) -> String { String(repeating: " ", count: max(0, count)) }
 
 private func column(_ text: String, _ width: Int) -> String { spaces(width - text.count) + text }
+
+private func parseKnownSeed(_ text: String) throws -> (bug: String, seed: UInt64) {
+  let parts = text.split(separator: "=", omittingEmptySubsequences: false)
+  guard parts.count == 2, let seed = UInt64(parts[1]) else {
+    throw ValidationError("give a bug and a seed, as in overtaking=2")
+  }
+  return (String(parts[0]), seed)
+}
 
 private func parseScenario(_ name: String) throws -> Scenario {
   guard let scenario = Scenario(rawValue: name) else {

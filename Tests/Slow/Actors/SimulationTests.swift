@@ -344,9 +344,18 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
     }
   }
 
+  /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 may take
+  /// a quarter of an hour, and prints the seed to put here.
+  private static let knownSeeds: [ActorBug: UInt64] = [
+    .staleCommit: 14, .staleRead: 152, .retryRunsTwice: 3, .timeoutRestartsShard: 5,
+    .forgetsOutbox: 3, .repliesBeforeCommit: 2,
+  ]
+
   @Test("planted bugs are found", arguments: ActorBug.allCases)
   func plantedBugs(bug: ActorBug) {
-    let found = (UInt64(1)...300).lazy.compactMap { seed -> (any Error)? in
+    let known = Self.knownSeeds[bug] ?? 1
+    let seeds = [known] + (1...300).filter { $0 != known }
+    let found = seeds.lazy.compactMap { seed -> (any Error)? in
       do { try simulate(seed: seed, bug: bug) } catch { return error }
       return nil
     }.first { _ in true }
