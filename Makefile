@@ -180,7 +180,8 @@ built-macro: setup
 
 .PHONY: macros
 macros: setup ## Test the codecs that @FastCodable generates, and its diagnostics.
-	@CYCLADES_TESTED='State MapReduce' $(call debug,,$(WITH_MACROS) --product cycladesPackageTests)
+	@CYCLADES_TESTED='State MapReduce:Support,TypedJobMacroTests.swift' \
+	  $(call debug,,$(WITH_MACROS) --product cycladesPackageTests)
 	python3 Tests/Runner/run.py .build/macros/debug/cycladesPackageTests.xctest --filter MacroTests
 	python3 Tests/Macros/diagnostics.py .build/macros/debug
 
@@ -338,10 +339,15 @@ simulate-caches: build ## Run SEEDS simulated caches with faults, which must evi
 simulate-transactions: build ## Compare TRANSACTION_SEEDS runs of scripts and large moves across shards with one shard.
 	$(SIMULATE) --transactions --seeds $(TRANSACTION_SEEDS) --jobs $(JOBS) $(ARGS)
 
+# A seed of whole nodes takes two seconds, so these are tried first. Replace one that no longer finds its bug
+# with the seed that the search then prints.
+KNOWN_SEEDS ?= backupFailsOnNewLayout=25 cutIgnoresLocks=8 cutsAtLeaves=20 expiryUnderLock=54 forgetsEarly=11 \
+  forgetsEvictions=5 scanIgnoresLocks=27 splitIgnoresLocks=30 staleIncarnation=10 unlockOnTimeout=11
+
 .PHONY: bugs
-bugs: build ## Plant each known bug in Paxos and in transactions, and print how many seeds find it.
+bugs: build ## Plant each known bug in Paxos, in whole nodes and in transactions, and print the seed that finds it.
 	$(SIMULATE) --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
-	$(SIMULATE) --nodes --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
+	$(SIMULATE) --nodes --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS) $(KNOWN_SEEDS:%=--known-seed %)
 	$(SIMULATE) --nodes --cache --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
 	$(SIMULATE) --transactions --bugs --seeds $(BUG_SEEDS)
 
@@ -576,13 +582,17 @@ sanitize: $(SANITIZERS:%=sanitize-%) ## Run the tests of transport, MapReduce an
 
 .PHONY: sanitize-address sanitize-thread built-address built-thread
 sanitize-address sanitize-thread: sanitize-%: built-%
+	@.ci/setup test_programs
 	Tests/Sanitizers/run.sh .build/sanitize/$* $*
 
-built-address: export CYCLADES_TESTED := Transport MapReduce State
-built-thread: export CYCLADES_TESTED := Transport MapReduce State Replicated Server Actors
+TESTED_address := Transport SlowTransport MapReduce SlowMapReduce State
+TESTED_thread := $(TESTED_address) Actors SlowActors Replicated SlowReplicated:CallPathTests.swift \
+  Server:ServerTests.swift,Support,Sessions/StoreClientPipelineTests.swift
+# The tests of MapReduce start the command.
 built-address built-thread: built-%: setup
-	@.ci/setup test_programs
-	@$(call debug,slow-tests,--scratch-path .build/sanitize/$* --traits TLS --sanitize=$* --build-tests)
+	@for product in cycladesPackageTests cyclades; do CYCLADES_TESTED='$(TESTED_$*)' \
+	  $(call debug,slow-tests,--scratch-path .build/sanitize/$* --traits TLS --sanitize=$* --product $$product); \
+	done
 
 BENCH_PYTHON := PYTHONPATH=Benchmarks:Benchmarks/bench-paxos:Benchmarks/suite
 BENCH = $(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" Benchmarks/suite/bench.py \

@@ -544,9 +544,16 @@ if extras.contains("slow-tests") {
   ]
 }
 
-// Builds for sanitizers and for the macro compile only the tests of the libraries named here.
-if let names = Context.environment["CYCLADES_TESTED"]?.split(separator: " ") {
-  package.targets.removeAll { target in
-    target.isTest && !names.contains { target.name.hasSuffix($0 + "Tests") }
+// Builds for sanitizers and for the macro compile only the tests that they run. CYCLADES_TESTED has
+// words such as `Ring`, for that library's tests, or `Server:Support,StartTests.swift` for some files.
+if let words = Context.environment["CYCLADES_TESTED"]?.split(separator: " ") {
+  let parts = words.map { $0.split(separator: ":") }
+  package.targets = package.targets.filter { target in
+    guard target.isTest else { return true }
+    guard let part = parts.first(where: { target.name == "Cyclades\($0[0])Tests" }) else {
+      return false
+    }
+    target.sources = part.dropFirst().first?.split(separator: ",").map(String.init)
+    return true
   }
 }

@@ -9,7 +9,8 @@ target=$1 scratch=$2 output=$3
 shift 3
 swift build --target "$target" --scratch-path "$scratch" --disable-default-traits \
   --disable-index-store -Xswiftc -sanitize=fuzzer,address -Xswiftc -whole-module-optimization \
-  -Xswiftc -num-threads -Xswiftc 2 \
+  -Xswiftc -num-threads -Xswiftc 2 -Xswiftc -no-emit-module-separately-wmo -Xswiftc -disable-batch-mode \
+  -Xswiftc -gline-tables-only \
   -Xcc -fsanitize=address,undefined,fuzzer-no-link -Xcc -fno-sanitize-recover=undefined
 modules=()
 for map in "$scratch"/debug/CCyclades*.build/module.modulemap; do modules+=(-Xcc "-fmodule-map-file=$map"); done

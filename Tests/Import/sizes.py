@@ -24,7 +24,7 @@ NOISE = random.Random(1).randbytes(2**21 + 100)
 
 def element(size: int) -> bytes:
     """Every third size compresses, so that LZF is covered too. The end marker 0xff is among the bytes."""
-    return (b"\xff\x00pattern" * (size // 9 + 1))[:size] if size % 3 == 0 else NOISE[size % 97:][:size]
+    return (b"\xff\x00pattern" * (size // 9 + 1))[:size] if size % 3 == 0 else NOISE[size % 97:size % 97 + size]
 
 
 def rounds(sizes: list[int], large: list[int]) -> Iterator[list[list[int]]]:
