@@ -19,7 +19,7 @@ if [[ ! -x $folder/cyclades ]]; then
     # release's package, so that both programs share one build of the libraries.
     env -u CYCLADES_STRICT CYCLADES_EXAMPLES=1 CYCLADES_EXTRAS=examples SWIFT_DETERMINISTIC_HASHING=1 \
       swift build --quiet --package-path "$folder/tree" -c release --product "$product" --traits Scripts \
-      -debug-info-format none -Xswiftc -Onone -Xswiftc -suppress-warnings
+      -debug-info-format none -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo -Xswiftc -suppress-warnings
     mv "$folder/tree/.build/release/$product" "$folder"
   done
   rm -rf "$folder/tree"
