@@ -28,10 +28,10 @@ def say(line: str) -> None:
 
 
 class Scheduler:
-    def __init__(self, plan: Plan, results: Results, steps: list[Step], budgets: dict[str, float]) -> None:
+    def __init__(self, plan: Plan, results: Results, steps: list[Step], budget_factor: float) -> None:
         self._plan = plan
         self._results = results
-        self._budgets = budgets
+        self._budget_factor = budget_factor
         self._digests = plan.digests(steps)
         self._waiting = list(steps)
         self._running: list[Attempt] = []
@@ -71,7 +71,7 @@ class Scheduler:
         last = self._results.last(step.name)
         seed = last.seeds[-1] if last.seeds and last.verdict is not Verdict.PASSED else None
         log = FOLDER / f"{step.name}.log"
-        attempt = Attempt(self._plan, step, self._digests[step.name], self._budgets[step.name], log, seed)
+        attempt = Attempt(self._plan, step, self._digests[step.name], self._budget_factor, log, seed)
         self._waiting.remove(step)
         self._running.append(attempt)
         self._results.record(step.name, attempt.result)
@@ -126,13 +126,17 @@ def main() -> int:
     plan = Plan()
     options = parse_arguments([name for name, step in plan.steps.items() if not step.is_build])
     checks = [plan.steps[name] for name in options.steps]
-    budgets = {name: 60 * step.minutes * options.budget for name, step in plan.steps.items()}
+    budgets = {name: step.budget(options.budget) for name, step in plan.steps.items()}
     FOLDER.mkdir(parents=True, exist_ok=True)
     results = Results(FOLDER / "results.json")
 
     def survey() -> tuple[dict[str, Result], list[Step]]:
         """The results for today's sources, and the checks that have not passed on them."""
-        table = {name: results.current(name, digest) for name, digest in plan.digests(plan.with_builds(checks)).items()}
+        # Only a step that repeats checks more with a larger budget.
+        table = {
+            name: results.current(name, digest, options.budget if plan.steps[name].repeats else 0)
+            for name, digest in plan.digests(plan.with_builds(checks)).items()
+        }
         return table, [step for step in checks if table[step.name].verdict is not Verdict.PASSED]
 
     table, pending = survey()
@@ -145,7 +149,7 @@ def main() -> int:
             for step in checks:
                 if options.again and step not in pending:
                     results.record(step.name, Result())
-            Scheduler(plan, results, plan.with_builds(checks if options.again else pending), budgets).run(signals)
+            Scheduler(plan, results, plan.with_builds(checks if options.again else pending), options.budget).run(signals)
         table, pending = survey()
 
     if options.json:

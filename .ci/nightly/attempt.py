@@ -36,13 +36,13 @@ def judge(step: Step, output: str) -> tuple[Verdict, int]:
 
 
 class Attempt:
-    def __init__(self, plan: Plan, step: Step, digest: str, budget: float, log: Path, seed: int | None) -> None:
+    def __init__(self, plan: Plan, step: Step, digest: str, factor: float, log: Path, seed: int | None) -> None:
         self.step = step
         self.log = log
-        self.result = Result(Verdict.UNFINISHED, digest)
+        self.result = Result(Verdict.UNFINISHED, digest, budget_factor=factor)
         self._plan = plan
-        self._budget = budget
-        self._time_left = TIMEOUT_FACTOR * budget
+        self._budget = step.budget(factor)
+        self._time_left = TIMEOUT_FACTOR * self._budget
         self._polled = time.monotonic()
         # In the environment of all its processes, also of those that leave its process group.
         self._mark = str(log)

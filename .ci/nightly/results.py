@@ -31,6 +31,7 @@ class Result:
     cases: int = 0
     # The first seed of each round.
     seeds: list[int] = field(default_factory=list)
+    budget_factor: float = 1
 
 
 class Results:
@@ -50,10 +51,11 @@ class Results:
     def last(self, name: str) -> Result:
         return self._results.get(name, Result())
 
-    def current(self, name: str, digest: str) -> Result:
-        """The last result, where a pass counts only for the sources that it ran on."""
+    def current(self, name: str, digest: str, budget_factor_min: float) -> Result:
+        """The last result, where a pass counts only for the sources that it ran on, and up to its budget."""
         result = self.last(name)
-        return Result(Verdict.OUTDATED) if result.verdict is Verdict.PASSED and result.digest != digest else result
+        is_current = result.digest == digest and result.budget_factor >= budget_factor_min
+        return Result(Verdict.OUTDATED) if result.verdict is Verdict.PASSED and not is_current else result
 
     def record(self, name: str, result: Result) -> None:
         self._results[name] = result

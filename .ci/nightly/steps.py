@@ -36,6 +36,10 @@ class Step:
     seeded: bool = False
     repeats: bool = False
 
+    def budget(self, factor: float) -> float:
+        """In seconds."""
+        return 60 * self.minutes * factor
+
 
 class Plan:
     """All steps, in the order in which they start."""

@@ -145,6 +145,12 @@ class NightlyTests(unittest.TestCase):
         seeds += self.ran("search", "--again")
         self.assertEqual(len(set(seeds)), len(seeds))
 
+    def test_a_short_search_does_not_stand_for_a_longer_one(self):
+        self.ran("search", "plain", "--budget", "0.5")
+        verdicts = self.finish(self.start("search", "plain", "--status"), 1)
+        self.assertEqual(verdicts, {"built": "passed", "plain": "passed", "search": "outdated"})
+        self.assertEqual(self.ran("search", "--budget", "0.5"), [])
+
     def test_interrupt(self):
         runner = self.start("hangs")
         pid = self.hung_process()
