@@ -73,4 +73,6 @@ class LadderTests(unittest.TestCase):
         for goal in [["bench-ladder"], *profiles]:
             plan = subprocess.check_output(["make", "--dry-run", *goal], text=True, env=os.environ | {"MAKEFLAGS": ""})
             with self.subTest(goal):
-                self.assertEqual((plan.count("swift build"), plan.count("--product ladder")), (1, 1))
+                # The rung of the macro also needs its plugin.
+                builds = 2 if goal[-1] == "ARGS=replicated-macro" else 1
+                self.assertEqual((plan.count("swift build"), plan.count("for product in ladder;")), (builds, 1))
