@@ -32,8 +32,13 @@ import Testing
     var clusters = try await nodes.startTills()
     let client = try await nodes.connect()
     let keys = (0..<500).map { "\($0)" + String(repeating: "k", count: 1000) }
-    try await withThrowingDiscardingTaskGroup { group in
-      for key in keys { group.addTask { try await client.till(key).sell("tea") } }
+    // Under ThreadSanitizer, all calls at once would not finish within their timeout.
+    for start in stride(from: 0, to: keys.count, by: 25) {
+      try await withThrowingDiscardingTaskGroup { group in
+        for key in keys[start...].prefix(25) {
+          group.addTask { try await client.till(key).sell("tea") }
+        }
+      }
     }
     var listed: [String] = []
     for try await key in client.keys(of: Till.self) {
