@@ -14,42 +14,47 @@
 ///
 /// An access that overlaps a modification traps. The type is not thread-safe.
 @safe @frozen public struct Guarded<Value: ~Copyable>: ~Copyable {
-  @frozen @usableFromInline struct Memory: ~Copyable {
-    /// The number of readers; -1 during a modification.
-    @usableFromInline var users = 0
-    @usableFromInline var value: Value
+  /// The counter lies just before it. A generic struct of both would make unoptimised code look up
+  /// metadata at each access, for which the runtime takes a global lock under ThreadSanitizer.
+  @usableFromInline let memory: UnsafeMutablePointer<Value>
 
-    @inlinable init(value: consuming Value) { self.value = value }
+  /// The offset of the value in its allocation, and the alignment of both.
+  @inlinable static var offset: Int {
+    max(MemoryLayout<Int>.size, MemoryLayout<Value>.alignment)
   }
 
-  @usableFromInline let memory: UnsafeMutablePointer<Memory>
+  /// The number of readers; -1 during a modification.
+  @_transparent @usableFromInline var users: UnsafeMutablePointer<Int> {
+    unsafe UnsafeMutableRawPointer(memory).advanced(by: -MemoryLayout<Int>.size)
+      .assumingMemoryBound(to: Int.self)
+  }
 
   /// Wraps a value.
   @inlinable public init(_ value: consuming Value) {
-    unsafe memory = .allocate(capacity: 1)
-    unsafe memory.initialize(to: Memory(value: value))
+    let start = unsafe UnsafeMutableRawPointer.allocate(
+      byteCount: Self.offset + MemoryLayout<Value>.size, alignment: Self.offset
+    ).advanced(by: Self.offset)
+    unsafe start.advanced(by: -MemoryLayout<Int>.size).initializeMemory(as: Int.self, to: 0)
+    unsafe memory = start.initializeMemory(as: Value.self, to: value)
   }
 
-  deinit {
-    unsafe memory.deinitialize(count: 1)
-    unsafe memory.deallocate()
-  }
+  deinit { unsafe memory.deinitialize(count: 1).advanced(by: -Self.offset).deallocate() }
 
   /// The value, read or modified in place.
   @inlinable public var value: Value {
     _read {
-      unsafe precondition(
-        memory.pointee.users >= 0, "a Guarded value was read during a modification")
-      unsafe memory.pointee.users += 1
-      defer { unsafe memory.pointee.users -= 1 }
-      yield unsafe memory.pointee.value
+      let users = unsafe users
+      unsafe precondition(users.pointee >= 0, "a Guarded value was read during a modification")
+      unsafe users.pointee += 1
+      defer { unsafe users.pointee -= 1 }
+      yield unsafe memory.pointee
     }
     nonmutating _modify {
-      unsafe precondition(
-        memory.pointee.users == 0, "a Guarded value was modified during another access")
-      unsafe memory.pointee.users = -1
-      defer { unsafe memory.pointee.users = 0 }
-      yield unsafe &memory.pointee.value
+      let users = unsafe users
+      unsafe precondition(users.pointee == 0, "a Guarded value was modified during another access")
+      unsafe users.pointee = -1
+      defer { unsafe users.pointee = 0 }
+      yield unsafe &memory.pointee
     }
   }
 }
