@@ -25,6 +25,8 @@ final class SimulatedOperator {
   private var isFinishing = false
   /// The voters of each shard, as last seen.
   private var voters: [UInt32: Set<UInt32>] = [:]
+  /// The nodes that were ever asked to drain. Such a request may take effect much later.
+  private var askedToDrain: Set<Int> = []
   /// Whether all started changes were seen to complete.
   private(set) var isDone = false
 
@@ -75,8 +77,9 @@ final class SimulatedOperator {
     case 3: cluster.ask("WEIGHT \(index + 1) \(cluster.random.uniform(25...300))", of: asked)
     case 4 where replacements.count >= cluster.options.nodes:
       intents[index] = .drainingBriefly
+      askedToDrain.insert(index)
       cluster.ask("DRAIN \(index + 1)", of: asked)
-    case 5 where cluster.options.hasFaults && canLose():
+    case 5 where cluster.options.hasFaults && canLose(report):
       cluster.statistics.losses += 1
       cluster.random.chance(500) ? lose(index) : wipe(index, report)
     default: if replacements.count >= cluster.options.nodes { intents[index] = .leaving }
@@ -112,8 +115,12 @@ final class SimulatedOperator {
 
   /// Whether the cluster can lose and replace any one node. A real operator could not know this; it
   /// is the condition under which the cluster promises to survive.
-  private func canLose() -> Bool {
+  ///
+  /// Drains that were each checked against a stale report can together leave a shard two replicas,
+  /// so three nodes must be beyond their reach.
+  private func canLose(_ report: StatusReport) -> Bool {
     cluster.statistics.losses == 0 && cluster.options.nodes >= 3
+      && intents.indices.count { report.node($0) != nil && !askedToDrain.contains($0) } >= 3
       && intents.count { $0 != .leaving } > cluster.options.nodes
       && cluster.nodes.compactMap(\.store).flatMap(\.groups).allSatisfy { group in
         [group.membership, group.nextMembership].allSatisfy {
@@ -144,6 +151,7 @@ final class SimulatedOperator {
   private func drain(_ index: Int, _ report: StatusReport, by asked: Int) {
     let replacements = replacements(of: index, report)
     guard replacements.count >= cluster.options.nodes else { return }
+    askedToDrain.insert(index)
     cluster.ask(
       index % 2 == 0 ? "DRAIN \(index + 1)" : "REPLACE \(index + 1) \(replacements.last! + 1)",
       of: asked)
