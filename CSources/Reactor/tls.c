@@ -37,6 +37,12 @@
 #include <time.h>
 #include <unistd.h>
 
+// OpenSSL would free its locks at exit, under the reactor threads that still run. Only its first
+// initialisation can turn that off.
+__attribute__((constructor)) static void outlive_exit(void) {
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
+
 enum {
   RECORD = 16 << 10,         // maximum plaintext per record
   SEALED_MAX = 15 * RECORD,  // ... and per send: the ciphertext fits a large block

@@ -386,6 +386,15 @@ extension TransportTests {
       }
     }
 
+    @Test("threads can use TLS while the process exits")
+    func duringExit() async {
+      await #expect(processExitsWith: .success) {
+        // It runs after any handler that OpenSSL adds later.
+        atexit { if (try? Certificates().tls()) == nil { _exit(1) } }
+        _ = try Certificates().tls()
+      }
+    }
+
     @Test("who connects says the name of the host it wants, but no address")
     func serverName() async throws {
       let certificates = try Certificates()
