@@ -16,7 +16,8 @@ distributed actor ZonedCounter: DurableActor {
   }
 }
 
-@Suite(.timeLimit(.minutes(5))) struct ZoneTests {
+// It takes two minutes of CPU time under ThreadSanitizer, and shares a core with other suites.
+@Suite(.timeLimit(.minutes(15))) struct ZoneTests {
   @Test func sixFoundersInThreeZonesServeEveryActorWithAnyZoneDown() async throws {
     let folder = NSTemporaryDirectory() + "cyclades-zones-\(UUID())"
     defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -31,6 +32,9 @@ distributed actor ZonedCounter: DurableActor {
       ])
       configuration.logger.logLevel = .critical
       configuration.requestTimeout = .seconds(60)
+      // Under ThreadSanitizer, six nodes on one core miss the default election timeout.
+      configuration.heartbeatInterval = .milliseconds(250)
+      configuration.electionTimeout = .milliseconds(2_500)
       return try await .start(configuration, actors: [ZonedCounter.self], options: options)
     }
     var nodes: [ActorCluster] = []
