@@ -295,6 +295,20 @@ bool cyc_connection_has_ended(const cyc_reactor *r, uint64_t id) {
   return !c || c->input_over || (c->fd >= 0 && r->sockets->has_ended(r, c->fd));
 }
 
+bool cyc_connection_is_transferring(const cyc_reactor *r, uint64_t id, uint32_t within_ms) {
+  // More than the heartbeats that wait for a delayed acknowledgement.
+  const uint64_t backlog_min = 16 << 10;
+  const cyc_connection *c = cyc_find_open(r, id);
+  if (!c) return false;
+  cyc_send_state state = r->sockets->send_state(r, c->fd);
+  return c->queued_bytes + state.unacknowledged >= backlog_min && state.silent_ms < within_ms;
+}
+
+uint32_t cyc_connection_buffered(const cyc_reactor *r, uint64_t id) {
+  const cyc_connection *c = cyc_find_open(r, id);
+  return c ? c->input_end - c->input_start : 0;
+}
+
 void cyc_connection_set_keepalive(const cyc_reactor *r, uint64_t id, uint32_t idle_s) {
   const cyc_connection *c = cyc_find(r, id);
   if (c && c->fd >= 0 && r->sockets->set_keepalive) r->sockets->set_keepalive(c->fd, idle_s);

@@ -57,6 +57,11 @@ typedef struct cyc_driver_calls {
   uint32_t (*lend)(cyc_reactor *r);
 } cyc_driver_calls;
 
+typedef struct cyc_send_state {
+  uint64_t unacknowledged;  ///< bytes in the socket's send buffer
+  uint32_t silent_ms;       ///< since the last acknowledgement; UINT32_MAX if unknown
+} cyc_send_state;
+
 /// Opening, binding and closing sockets. sockets.c implements this for the kernel.
 typedef struct cyc_socket_calls {
   /// Opens a client socket. Returns its descriptor or -errno.
@@ -70,6 +75,7 @@ typedef struct cyc_socket_calls {
   bool (*is_connected_to_itself)(const cyc_reactor *r, int fd);
   bool (*peer)(const cyc_reactor *r, int fd, cyc_address *out);
   bool (*has_ended)(const cyc_reactor *r, int fd);
+  cyc_send_state (*send_state)(const cyc_reactor *r, int fd);
   /// NULL if keepalive is unsupported.
   void (*set_keepalive)(int fd, uint32_t idle_s);
   /// As shutdown(2).

@@ -3,8 +3,10 @@
 
 #include "driver.h"
 
+#include <linux/sockios.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 
 enum { KEEPALIVE_PROBES = 3 };
@@ -130,6 +132,17 @@ static bool has_ended(const cyc_reactor *r, int fd) {
   return poll(&socket, 1, 0) > 0;
 }
 
+static cyc_send_state send_state(const cyc_reactor *r, int fd) {
+  (void)r;
+  struct tcp_info info;
+  socklen_t size = sizeof info;
+  int queued;
+  if (ioctl(fd, SIOCOUTQ, &queued) != 0 || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size)) {
+    return (cyc_send_state){.silent_ms = UINT32_MAX};
+  }
+  return (cyc_send_state){(uint64_t)queued, info.tcpi_last_ack_recv};
+}
+
 static void shut_down(cyc_reactor *r, int fd, int how) {
   (void)r;
   shutdown(fd, how);
@@ -148,6 +161,7 @@ const cyc_socket_calls cyc_kernel_sockets = {
     .is_connected_to_itself = is_connected_to_itself,
     .peer = peer_of,
     .has_ended = has_ended,
+    .send_state = send_state,
     .set_keepalive = keep_alive,
     .shut_down = shut_down,
     .close = close_socket,

@@ -71,6 +71,8 @@ struct cyc_session {
   uint64_t covered;
   cyc_block *received;  // ciphertext buffer of a framed connection
   bool is_over;         // write no more records, not even close_notify
+  uint8_t address[16];  // the peer's, if a certificate without names may have it
+  uint8_t address_size;
 };
 
 // ------------------------------------------------------------------------------------ contexts
@@ -283,6 +285,9 @@ void cyc_tls_describe(int64_t result, char *out, size_t capacity) {
   } else if (result == SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE) {
     words = "unsupported certificate: this side's certificate needs the extended key usage "
             "clientAuth to connect, and serverAuth to listen";
+  } else if (result == (VERDICT | X509_V_ERR_HOSTNAME_MISMATCH)) {
+    words = "hostname mismatch: the peer's certificate needs the name that was dialled among its "
+            "subject alternative names";
   } else if (result & VERDICT) {
     words = X509_verify_cert_error_string((long)(result & ~VERDICT));
   } else if (result == SSL_R_WRONG_VERSION_NUMBER) {
@@ -362,6 +367,39 @@ static bool is_address(const char *name) {
   return inet_pton(AF_INET, name, &address) == 1 || inet_pton(AF_INET6, name, &address) == 1;
 }
 
+// Copies the IP address of a peer, and returns its size; 0 for a Unix socket.
+static uint8_t copy_address(const struct sockaddr_storage *peer, uint8_t out[static 16]) {
+  if (peer->ss_family == AF_INET) {
+    memcpy(out, &((const struct sockaddr_in *)peer)->sin_addr, 4);
+    return 4;
+  }
+  if (peer->ss_family != AF_INET6) return 0;
+  memcpy(out, &((const struct sockaddr_in6 *)peer)->sin6_addr, 16);
+  return 16;
+}
+
+static bool has_host_name(const X509 *certificate) {
+  GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
+  bool has_name = false;
+  for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+    has_name = has_name || sk_GENERAL_NAME_value(names, i)->type == GEN_DNS;
+  }
+  GENERAL_NAMES_free(names);
+  return has_name;
+}
+
+// Overrides a mismatch of the name if the certificate has only addresses, and the peer's is one.
+static int verify_or_address(int is_valid, X509_STORE_CTX *store) {
+  if (is_valid || X509_STORE_CTX_get_error(store) != X509_V_ERR_HOSTNAME_MISMATCH) return is_valid;
+  const SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+  const cyc_session *s = BIO_get_data(SSL_get_rbio(ssl));
+  X509 *certificate = X509_STORE_CTX_get0_cert(store);
+  if (has_host_name(certificate)) return 0;
+  if (X509_check_ip(certificate, s->address, s->address_size, 0) != 1) return 0;
+  X509_STORE_CTX_set_error(store, X509_V_OK);
+  return 1;
+}
+
 // Sets the name or IP that the peer's certificate must match. A Unix socket needs none.
 static bool expect(SSL *ssl, const cyc_tls_use *use, const struct sockaddr_storage *peer) {
   if (use->is_any) return true;
@@ -370,16 +408,9 @@ static bool expect(SSL *ssl, const cyc_tls_use *use, const struct sockaddr_stora
     if (!is_address(use->name)) SSL_set_tlsext_host_name(ssl, use->name);
     return SSL_set1_host(ssl, use->name) == 1;
   }
-  X509_VERIFY_PARAM *wanted = SSL_get0_param(ssl);
-  if (peer->ss_family == AF_INET) {
-    const struct sockaddr_in *v4 = (const struct sockaddr_in *)peer;
-    return X509_VERIFY_PARAM_set1_ip(wanted, (const uint8_t *)&v4->sin_addr, 4) == 1;
-  }
-  if (peer->ss_family == AF_INET6) {
-    const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)peer;
-    return X509_VERIFY_PARAM_set1_ip(wanted, (const uint8_t *)&v6->sin6_addr, 16) == 1;
-  }
-  return true;
+  uint8_t address[16];
+  uint8_t size = copy_address(peer, address);
+  return size == 0 || X509_VERIFY_PARAM_set1_ip(SSL_get0_param(ssl), address, size) == 1;
 }
 
 bool cyc_session_begin(cyc_reactor *r, cyc_connection *c, const cyc_tls_use *use) {
@@ -399,7 +430,8 @@ bool cyc_session_begin(cyc_reactor *r, cyc_connection *c, const cyc_tls_use *use
     SSL_set_verify(s->ssl, use->tls->roots ? asked : SSL_VERIFY_NONE, NULL);
     SSL_set_accept_state(s->ssl);
   } else {
-    SSL_set_verify(s->ssl, SSL_VERIFY_PEER, NULL);
+    if (use->or_address) s->address_size = copy_address(c->peer, s->address);
+    SSL_set_verify(s->ssl, SSL_VERIFY_PEER, s->address_size ? verify_or_address : NULL);
     SSL_set_connect_state(s->ssl);
   }
   c->session = s;

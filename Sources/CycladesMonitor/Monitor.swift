@@ -11,6 +11,9 @@ package protocol Monitor: Sendable {
   /// Throws unless the node should get clients.
   func checkReady() throws(HTTPResponse)
 
+  /// Why no further node of the cluster should be stopped now; by default there is no reason.
+  func restartObstacle() throws(HTTPResponse) -> String?
+
   /// Tells which commands the request's user may run, or throws if it is not authenticated.
   func permissions(of request: HTTPRequest) throws(HTTPResponse) -> (String) -> Bool
 
@@ -22,6 +25,8 @@ package protocol Monitor: Sendable {
 extension Monitor {
   package var hasLowPriority: Bool { true }
 
+  package func restartObstacle() throws(HTTPResponse) -> String? { nil }
+
   func respond(to request: HTTPRequest) -> HTTPResponse {
     do {
       switch request.path {
@@ -29,6 +34,9 @@ extension Monitor {
         // Far longer than any command: a restart would only run it again.
         guard delay < .seconds(120) else { return HTTPResponse(503, "an event loop is stuck") }
       case "/readyz": try checkReady()
+      case "/restartz":
+        try checkReady()
+        if let obstacle = try restartObstacle() { return HTTPResponse(503, obstacle) }
       default: return try protected(request)
       }
       return HTTPResponse(200, "ok")
@@ -54,7 +62,8 @@ extension Monitor {
     case "/": HTTPResponse(type: "text/html", body: PackageResources.page_html)
     case "/page.css": HTTPResponse(type: "text/css", body: PackageResources.page_css)
     case "/page.js": HTTPResponse(type: "text/javascript", body: PackageResources.page_js)
-    default: HTTPResponse(404, "not found; try /, /metrics, /livez, /readyz or /status.json")
+    default:
+      HTTPResponse(404, "not found; try /, /metrics, /livez, /readyz, /restartz or /status.json")
     }
   }
 }

@@ -143,6 +143,14 @@ extension Paxos {
     }
   }
 
+  /// On a leader, the voters and learners that do not keep up, with their match indices.
+  package var laggingMembers: [(node: NodeID, match: Slot)] {
+    guard role == .leader else { return [] }
+    return peers.indices.filter {
+      $0 != own && peers[$0].keepsUpSince == nil && peers[$0].member.kind != .observer
+    }.map { (peers[$0].member.id, peers[$0].match) }
+  }
+
   /// The possible successors of this leader: the other live voters, most up to date first.
   public var heirs: [NodeID] {
     peers.indices.filter { $0 != own && isAlive($0) && peers[$0].member.kind == .voter }

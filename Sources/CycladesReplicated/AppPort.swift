@@ -8,12 +8,12 @@
   struct AppPort: Monitor {
     private let node: AppMonitor
     private let metricSampler: Sampler<MetricSet>
-    private let statusSampler: Sampler<AppStatus>
+    private let reportSampler: Sampler<AppReport>
 
     init(_ node: AppMonitor) {
       self.node = node
       metricSampler = Sampler { await node.metrics() }
-      statusSampler = Sampler { try? await node.report().status }
+      reportSampler = Sampler { try? await node.report() }
     }
 
     var delay: Duration { node.delay }
@@ -25,13 +25,17 @@
       if let obstacle = node.obstacle { throw HTTPResponse(503, obstacle) }
     }
 
+    func restartObstacle() throws(HTTPResponse) -> String? {
+      try reportSampler.value().restartObstacle
+    }
+
     /// An app has no users. Its operators are authenticated by their certificates.
     func permissions(of request: HTTPRequest) -> (String) -> Bool { { _ in true } }
 
     func metrics() throws(HTTPResponse) -> MetricSet { try metricSampler.value() }
 
     func status(allows: (String) -> Bool) throws(HTTPResponse) -> HTTPResponse {
-      HTTPResponse(json: try statusSampler.value())
+      HTTPResponse(json: try reportSampler.value().status)
     }
   }
 #endif

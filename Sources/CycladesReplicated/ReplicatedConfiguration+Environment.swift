@@ -14,6 +14,8 @@ extension ReplicatedConfiguration {
   /// | `CYCLADES_DATA` | ``directory``; required |
   /// | `CYCLADES_NODE` | ``node``. By default the peer whose host is `POD_NAME` or `HOSTNAME`, or else that name's ordinal plus one. |
   /// | `CYCLADES_FOUNDERS` | How many of the peers, from the lowest ID, found the cluster; all by default |
+  /// | `CYCLADES_CLUSTER_STATE` | `new`, the default, or `existing`, which turns ``mayFound`` off |
+  /// | `CYCLADES_FOUNDING_WAIT` | ``foundingWait``, in seconds |
   /// | `CYCLADES_LISTEN`, `CYCLADES_HTTP` | ``listen``, ``http`` |
   /// | `CYCLADES_ZONE`, `CYCLADES_WEIGHT` | ``zone``, ``weight`` |
   /// | `CYCLADES_TLS_CERTIFICATE`, `CYCLADES_TLS_KEY`, `CYCLADES_TLS_ROOTS` | The files of ``tls`` |
@@ -31,6 +33,8 @@ extension ReplicatedConfiguration {
       directory: try variables.require("CYCLADES_DATA", "name the data folder").value)
     joinsAutomatically = true
     founders = try variables.find("CYCLADES_FOUNDERS")?.founders(among: peers)
+    mayFound = try variables.find("CYCLADES_CLUSTER_STATE")?.isNew() ?? mayFound
+    foundingWait = try variables.find("CYCLADES_FOUNDING_WAIT")?.seconds() ?? foundingWait
     listen = try variables.find("CYCLADES_LISTEN")?.address()
     http = try variables.find("CYCLADES_HTTP")?.address()
     zone = try variables.find("CYCLADES_ZONE")?.name()
@@ -127,6 +131,20 @@ private struct Variable {
   func address() throws(ReplicationError) -> String {
     guard value.isAddress else { throw error(Self.addressAdvice) }
     return value
+  }
+
+  func isNew() throws(ReplicationError) -> Bool {
+    guard ["new", "existing"].contains(value.lowercased()) else {
+      throw error("use new or existing")
+    }
+    return value.lowercased() == "new"
+  }
+
+  func seconds() throws(ReplicationError) -> Duration {
+    guard let seconds = Double(value), (0...86_400).contains(seconds) else {
+      throw error("use a number of seconds from 0 to 86400")
+    }
+    return .seconds(seconds)
   }
 
   func weight() throws(ReplicationError) -> Double {

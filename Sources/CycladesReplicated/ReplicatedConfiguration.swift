@@ -20,8 +20,8 @@ public struct ReplicatedConfiguration: Sendable {
   public var node: NodeID
   /// The `HOST:PORT` at which the others reach each node.
   ///
-  /// Only this node's own name must resolve at the start. The others are resolved again whenever
-  /// they are unreachable.
+  /// The start waits up to 40 seconds for this node's own name to resolve. The others are resolved again
+  /// whenever they are unreachable.
   public var peers: [NodeID: String]
   /// The data folder, which no other node may use.
   public var directory: String
@@ -36,6 +36,12 @@ public struct ReplicatedConfiguration: Sendable {
   /// With an empty data folder, `start` waits until a running member answers, or all founders with
   /// lower IDs have started. ``init(environment:)`` sets this.
   public var joinsAutomatically = false
+  /// Whether a founder with an empty data folder may found the cluster. Turn it off once the cluster
+  /// exists: such a node then starts only while another runs it.
+  public var mayFound = true
+  /// How long founders with empty data folders wait for the other founders, before a majority of them
+  /// founds the cluster.
+  public var foundingWait = HostConfiguration.usualFoundingWait
   /// For `Sharded` and actors: this node's failure zone, which it sets at each start. The replicas of
   /// a shard are spread over zones. `nil` keeps the zone that the cluster has for it.
   public var zone: String?
@@ -74,7 +80,7 @@ public struct ReplicatedConfiguration: Sendable {
   public var acceptsChangedResults = false
   /// Mutual TLS between the nodes; `nil` for none. It needs the package trait `TLS`.
   public var tls: TLS?
-  /// The `HOST:PORT` on which the node serves `/livez`, `/readyz`, `/metrics` and a live page; `nil`
+  /// The `HOST:PORT` on which the node serves its probes, `/metrics` and a live page; `nil`
   /// for none. It uses ``tls``, and needs the package trait `HTTP`.
   public var http: String?
   /// Receives the node's log messages.
@@ -100,18 +106,20 @@ public struct ReplicatedConfiguration: Sendable {
   /// tier. The other peers are only in `peerNames`.
   package func resolved() async throws(ReplicationError) -> ReplicaConfiguration {
     try validate()
-    let own = try await Self.resolve(
-      peers[node]!, field: isFromEnvironment ? "CYCLADES_PEERS" : "peers[\(node)]")
+    let own = try await resolve(
+      own: peers[node]!, field: isFromEnvironment ? "CYCLADES_PEERS" : "peers[\(node)]")
     var result = ReplicaConfiguration(
       cluster: cluster, node: node, peers: [node: own], directory: directory)
     result.peerNames = peers
     if let listen {
-      result.listen = try await Self.resolve(
-        listen, field: isFromEnvironment ? "CYCLADES_LISTEN" : "listen")
+      result.listen = try await resolve(
+        own: listen, field: isFromEnvironment ? "CYCLADES_LISTEN" : "listen")
     }
     if let founders { result.founders = founders }
     result.isJoining = isJoining
     result.joinsAutomatically = joinsAutomatically
+    result.mayFound = mayFound
+    result.foundingWait = foundingWait
     result.requiresFounders = true
     result.timing = Timing(heartbeat: heartbeatInterval, electionTimeout: electionTimeout)
     result.limits.timeout = requestTimeout
@@ -149,6 +157,9 @@ public struct ReplicatedConfiguration: Sendable {
     try require(storedBytesMax ?? 1 > 0, "`storedBytesMax` must be positive")
     try require(zone?.utf8.count ?? 0 <= 255, "`zone` may have at most 255 bytes")
     try require(Self.weights.contains(weight ?? 1), "`weight` must be between 0.01 and 100")
+    try require(
+      (.zero ... .seconds(86_400)).contains(foundingWait),
+      "`foundingWait` must be from zero to a day")
     try require(requestTimeout > .zero, "`requestTimeout` must be positive")
     try require(
       (1...Self.commandBytesLimit).contains(commandBytesMax),
@@ -159,10 +170,23 @@ public struct ReplicatedConfiguration: Sendable {
   /// A larger command would not fit into the bytes that may be pending.
   private static let commandBytesLimit = HostLimits().requestBytesPendingMax
 
+  /// Resolves an address of this node, whose name may be published only after its start.
+  func resolve(own name: String, field: String) async throws(ReplicationError) -> SocketAddress {
+    let resolution = await NameResolver.resolve(own: name, logger: logger)
+    if case .failure = resolution, Task.isCancelled { throw .cancelled }
+    return try Self.address(in: resolution, field: field)
+  }
+
   static func resolve(
     _ name: String, field: String
   ) async throws(ReplicationError) -> SocketAddress {
-    switch await NameResolver.resolve(name) {
+    try address(in: await NameResolver.resolve(name), field: field)
+  }
+
+  private static func address(in resolution: NameResolver.Resolution, field: String)
+    throws(ReplicationError) -> SocketAddress
+  {
+    switch resolution {
     case .success(let address): return address
     case .failure(let error):
       throw ReplicationError(.badConfiguration, "`\(field)`: \(error) (not done)")

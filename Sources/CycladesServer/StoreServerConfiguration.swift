@@ -34,6 +34,12 @@ public struct StoreServerConfiguration: Sendable {
   /// Whether this node joins, or has joined, a running cluster. Without it, a sole founder that has
   /// lost its data folder would found a new cluster.
   public var isJoining = false
+  /// Whether a founder with an empty data folder may found the cluster. Turn it off once the cluster
+  /// exists: such a node then starts only while another runs it.
+  public var mayFound = true
+  /// How long founders with empty data folders wait for the other founders, before a majority of them
+  /// founds the cluster.
+  public var foundingWait = HostConfiguration.usualFoundingWait
   /// The address of the cluster port, for Redis Cluster clients. Port 0 picks a free port.
   ///
   /// MOVED sends clients to this node's host in ``peers``, so listen there or on all addresses,

@@ -66,6 +66,7 @@ extension StatusReport {
     for index in nodes.indices where missed.contains(nodes[index].id) {
       nodes[index].isConnected = false
     }
+    setLags(reports.map { $0.nodes.reduce(into: [:]) { $0[$1.id] = $1.lagBytes } })
     waits = correctedWaits
   }
 }

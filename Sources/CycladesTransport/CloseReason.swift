@@ -48,6 +48,10 @@ public struct CloseReason: Hashable, Sendable, CustomStringConvertible {
   /// Hashes the kind.
   public func hash(into hasher: inout Hasher) { hasher.combine(code) }
 
+  /// Whether a TLS handshake failed with an alert or a verdict, which shows that a process listens. A
+  /// proxy in front of an absent one only closes the connection.
+  package var isTLSRejection: Bool { self == .tlsFailed && number > 0 }
+
   /// Whether there is no route to the peer.
   var isUnreachable: Bool { errno == EHOSTUNREACH || errno == ENETUNREACH }
 

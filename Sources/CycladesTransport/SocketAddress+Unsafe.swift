@@ -12,7 +12,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
   /// The port. It is 0 for a Unix socket; when listening, 0 lets the system choose.
   public let port: UInt16
   /// The name that was resolved, for certificate checks; `nil` for an IP literal. Ignored by `==`.
-  package private(set) var hostName: String?
+  package var hostName: String?
 
   /// Resolves a literal (`127.0.0.1`, `::1`) or a name.
   ///

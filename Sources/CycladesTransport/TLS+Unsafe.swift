@@ -18,6 +18,9 @@ internal import CCycladesReactor
   /// Which server certificates a connecting side accepts.
   public enum Server: Sendable, Hashable {
     /// A certificate for the host connected to: for its name or, if none was given, its address.
+    ///
+    /// For a `SocketAddress` that was resolved from a name, a certificate that lists no name at all may
+    /// have the address instead.
     case host
     /// A certificate for this host name, whatever the address.
     case named(String)
@@ -104,9 +107,22 @@ internal import CCycladesReactor
 
   private func expecting(_ name: String) -> TLS {
     var named = self
-    // Certificates have fully qualified names without the final dot.
-    named.server = .named(name.hasSuffix(".") ? String(name.dropLast()) : name)
+    named.server = .named(Self.withoutFinalDot(name))
     return named
+  }
+
+  /// The name that the certificate of the server at an address must have, if any.
+  func expectedName(at address: SocketAddress) -> String? {
+    switch server {
+    case .host: address.hostName.map(Self.withoutFinalDot)
+    case .named(let name): name
+    case .any: nil
+    }
+  }
+
+  /// Certificates have fully qualified names in this form.
+  private static func withoutFinalDot(_ name: String) -> String {
+    name.hasSuffix(".") ? String(name.dropLast()) : name
   }
 
   /// Valid as long as this value is.

@@ -71,7 +71,7 @@ struct ServeSettingsTests {
       "password-file": "p", "users-file": "u", "notify-keyspace-events": "Ex",
       "tls-certificate": "n", "tls-key": "k",
       "tls-roots": "r",
-      "tls-client-roots": "c",
+      "tls-client-roots": "c", "cluster-state": "existing", "founding-wait": "1.5",
     ]
     #expect(Set(values.keys) == ServeSettings.names)
     let file = try ServeSettings.parse(values.flatMap { ["--\($0.key)", $0.value] })
@@ -82,6 +82,8 @@ struct ServeSettingsTests {
       settings.membership.shards == .fixed(8) && settings.clients.maxClients == 5
         && settings.node.logLevel == "debug")
     #expect(settings.membership.spareShards == 3)
+    #expect(
+      settings.membership.clusterState == "existing" && settings.membership.foundingWait == 1.5)
     #expect(settings.tuning.reactors == 1 && settings.tuning.io == "uring")
     #expect(
       settings.memory.maxMemory == "2GB" && settings.node.zone == "east"

@@ -94,6 +94,37 @@ struct ShufflePushTests {
     #expect(pushed.blocks(map: 0, attempt: 2, partition: 0) == nil)
   }
 
+  @Test(
+    "a connection is given up when it stays silent, and not while it answers",
+    arguments: [true, false])
+  func silence(isAnswered: Bool) throws {
+    final class Mute: Endpoint {
+      func opened(_ connection: ConnectionID) {}
+      func received(_ connection: ConnectionID, frame: Bytes) {}
+      func closed(_ connection: ConnectionID, _ reason: CloseReason) {}
+    }
+    let table = try PushTable(packed: false, room: 1000)
+    let (reactor, client) = (table.reactor, table.client)
+    var source = table.peer
+    if !isAnswered {
+      source.address = try reactor.listen(
+        on: .loopback(), mode: .frames(maximumSize: Frame.maximumSize), endpoint: Mute()
+      ).address
+    }
+    var (checks, isLost) = (0, false)
+    client.lost = { _ in isLost = true }
+    func check() {
+      checks += 1
+      if isLost || checks > 6 * ShuffleClient.silentChecksMax { return reactor.stop() }
+      client.send(.init(map: 0, source: source, sequence: 0, credit: 1), partition: 0)
+      client.checkSilence(of: source.worker, interval: .milliseconds(10))
+      _ = reactor.schedule(after: .milliseconds(10), check)
+    }
+    check()
+    try reactor.run()
+    #expect((checks > 6 * ShuffleClient.silentChecksMax) == isAnswered)
+  }
+
   @Test("who has no room keeps nothing, and will ask")
   func noRoom() throws {
     let table = try PushTable(packed: false, room: 1000)

@@ -206,7 +206,9 @@ struct PhysicalSectorTests {
       try trio.run(for: .microseconds(10 * round + 1))
       let acknowledged = UInt64(trio.times.count)
       try trio.crash(0, isSilent: true)
-      try trio.run(for: .milliseconds(500))
+      // It applies its last entry only once it leads again.
+      try trio.run(for: .seconds(1))
+      #expect(trio.hosts[0].leader(of: 0) == 1)
       #expect(trio.hosts[0].logStatus.recovery[.slotUnknown] == 0)
       #expect(try #require(trio.count(0, at: 0)) >= acknowledged)
     }

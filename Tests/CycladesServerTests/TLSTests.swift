@@ -31,6 +31,7 @@ extension ServerTests {
       )
       let (one, two, stranger) = (TestCluster.nodes[0], TestCluster.nodes[1], TestCluster.nodes[2])
       let cluster = try TestCluster(tls: [one: known, two: known, stranger: strange])
+      for node in [one, two] { cluster.adjust[node] = { $0.foundingWait = .zero } }
       do {
         for node in TestCluster.nodes { try cluster.start(node) }
         var configuration = StoreClientConfiguration()

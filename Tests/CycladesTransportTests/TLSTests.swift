@@ -156,6 +156,25 @@ extension TransportTests {
       }
     }
 
+    @Test(
+      "the name that an address was resolved from is checked, unless the certificate has no names",
+      arguments: zip(["name", "address", "misnamed"], [true, true, false]))
+    func resolvedName(certificate: String, isAccepted: Bool) async throws {
+      let certificates = try Certificates()
+      let (server, client) = (try certificates.tls(certificate, roots: nil), try certificates.tls())
+      try await withTidyReactors { group in
+        try await withServer(on: group, tls: server, echo) { address, _ in
+          let named = try SocketAddress(host: "localhost", port: Int(address.port))
+          let connect = {
+            try await Connection.connect(to: [named], on: group.next(), tls: client).close()
+          }
+          if isAccepted { return try await connect() }
+          let refusal = await error { try await connect() }
+          #expect(refusal?.message.contains("hostname mismatch") == true)
+        }
+      }
+    }
+
     @Test("a server with roots lets in those alone whose certificates lead to them")
     func mutual() async throws {
       let certificates = try Certificates()

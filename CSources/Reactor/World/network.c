@@ -3,6 +3,8 @@
 //   send --> peer's wire [ chunk | chunk | END ] --(latency; held while the link is cut)--> input
 //            one delivery at a time is scheduled per wire, which preserves order
 //
+// On a link with a bandwidth, a chunk first waits for those that any stream has sent before it.
+//
 // Connecting takes one round trip. As in TCP, sending to a socket that no longer exists causes a
 // reset; while the peer's machine is down, there is no response.
 
@@ -10,6 +12,7 @@
 
 static const uint64_t RETRY_NS = 200000000;       // retransmission delay on a blocked link
 static const uint64_t CONNECT_RETRY_NS = 1000000000;
+static const size_t LIMITED_CHUNK_MAX = 8 << 10;  // so that a large frame arrives gradually
 
 // --------------------------------------------------------------------------------------- slots
 
@@ -120,7 +123,7 @@ static world_socket *listener_at(cyc_world *w, uint32_t host, uint16_t port) {
 // ------------------------------------------------------------------------------------- streams
 
 static bool is_blocked(const cyc_world *w, uint32_t from, uint32_t to) {
-  return w->blocked[from * w->options.hosts + to] || w->hosts[to].is_silent ||
+  return world_link_of(w, from, to)->is_blocked || w->hosts[to].is_silent ||
          w->hosts[from].is_silent;
 }
 
@@ -136,8 +139,17 @@ static void arm(cyc_world *w, world_socket *s, uint64_t at) {
                                   .generation = s->generation});
 }
 
+// When the last of so many bytes has left a link's queue.
+static uint64_t transmit(cyc_world *w, world_link *link, uint32_t length) {
+  link->sent += length;
+  if (link->bytes_per_second == 0) return w->now;
+  if (link->free_at < w->now) link->free_at = w->now;
+  return link->free_at += length * 1000000000ull / link->bytes_per_second;
+}
+
 static void put_on_wire(cyc_world *w, world_socket *to, chunk *c) {
-  uint64_t due = w->now + latency(w);
+  world_link *link = world_link_of(w, host_at(w, &to->remote), to->host);
+  uint64_t due = transmit(w, link, c->length) + latency(w);
   c->due = to->last_due = due > to->last_due ? due : to->last_due;
   append(&to->wire, c);
   if (!to->is_armed) arm(w, to, c->due);
@@ -176,6 +188,7 @@ void world_on_deliver(cyc_world *w, const world_event *event) {
   world_socket *s = find(w, event->socket, event->generation);
   if (!s) return;
   s->is_armed = false;
+  if (s->is_forgotten) return;
   uint32_t from = host_at(w, &s->remote);
   if (is_blocked(w, from, s->host)) {
     w->statistics.retransmissions++;
@@ -243,6 +256,9 @@ int world_send(cyc_world *w, world_socket *s, const struct iovec *vectors, uint3
   if (waiting >= CYC_WORLD_WINDOW) return -EAGAIN;
   size_t length = CYC_WORLD_WINDOW - waiting;
   if (length > offered) length = offered;
+  if (length > LIMITED_CHUNK_MAX && world_link_of(w, s->host, peer->host)->bytes_per_second) {
+    length = LIMITED_CHUNK_MAX;
+  }
   if (world_below(w, 1000000) < w->options.short_ppm) length = 1 + world_below(w, length);
   chunk *c = copy_vectors(vectors, count, length);
   w->statistics.segments++;
@@ -364,6 +380,13 @@ static bool has_ended(const cyc_reactor *r, int fd) {
   return s->has_ended || s->is_reset;
 }
 
+static cyc_send_state send_state(const cyc_reactor *r, int fd) {
+  cyc_world *w = world_of(r);
+  const world_socket *s = world_socket_of(w, fd), *peer = peer_of(w, s);
+  bool is_heard = peer && !s->is_forgotten && !is_blocked(w, s->host, peer->host);
+  return (cyc_send_state){peer ? peer->wire.bytes : 0, is_heard ? 0 : UINT32_MAX};
+}
+
 static void end_output(cyc_world *w, world_socket *s) {
   if (s->output_ended) return;
   s->output_ended = true;
@@ -419,6 +442,7 @@ const cyc_socket_calls world_sockets = {
     .is_connected_to_itself = is_connected_to_itself,
     .peer = peer_address,
     .has_ended = has_ended,
+    .send_state = send_state,
     .shut_down = shut_down,
     .close = close_socket,
 };
@@ -432,6 +456,14 @@ void cyc_world_reset(cyc_world *w, uint32_t a, uint32_t b) {
     if (!peer || peer->host != b) continue;
     put_mark(w, s, CHUNK_RESET);
     put_mark(w, peer, CHUNK_RESET);
+  }
+}
+
+void cyc_world_forget(cyc_world *w, uint32_t a, uint32_t b) {
+  for (uint32_t i = 0; i < w->socket_count; i++) {
+    world_socket *s = &w->sockets[i];
+    world_socket *peer = s->host == a ? peer_of(w, s) : NULL;
+    if (peer && peer->host == b) s->is_forgotten = peer->is_forgotten = true;
   }
 }
 

@@ -117,9 +117,21 @@ static world_host *host_of(cyc_world *w, uint32_t host) {
   return &w->hosts[host];
 }
 
-void cyc_world_block(cyc_world *w, uint32_t from, uint32_t to, bool is_blocked) {
+world_link *world_link_of(const cyc_world *w, uint32_t from, uint32_t to) {
   assert(from < w->options.hosts && to < w->options.hosts);
-  w->blocked[from * w->options.hosts + to] = is_blocked;
+  return &w->links[(size_t)from * w->options.hosts + to];
+}
+
+void cyc_world_block(cyc_world *w, uint32_t from, uint32_t to, bool is_blocked) {
+  world_link_of(w, from, to)->is_blocked = is_blocked;
+}
+
+void cyc_world_limit(cyc_world *w, uint32_t from, uint32_t to, uint32_t bytes_per_second) {
+  world_link_of(w, from, to)->bytes_per_second = bytes_per_second;
+}
+
+uint64_t cyc_world_sent(const cyc_world *w, uint32_t from, uint32_t to) {
+  return world_link_of(w, from, to)->sent;
 }
 
 void cyc_world_set_disk(cyc_world *w, uint32_t host, cyc_disk_state state) {
@@ -170,8 +182,8 @@ cyc_world *cyc_world_create(const cyc_world_options *options) {
   w->next_port = 20000;
   w->free_socket = UINT32_MAX;
   w->hosts = calloc(options->hosts, sizeof *w->hosts);
-  w->blocked = calloc((size_t)options->hosts * options->hosts, sizeof *w->blocked);
-  if (w->hosts && w->blocked) return w;
+  w->links = calloc((size_t)options->hosts * options->hosts, sizeof *w->links);
+  if (w->hosts && w->links) return w;
   cyc_world_destroy(w);
   return NULL;
 }
@@ -181,7 +193,7 @@ void cyc_world_destroy(cyc_world *w) {
   world_free_disks(w);
   free(w->heap);
   free(w->hosts);
-  free(w->blocked);
+  free(w->links);
   free(w);
 }
 

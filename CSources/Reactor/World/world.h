@@ -71,6 +71,7 @@ typedef struct world_socket {
   bool is_armed;           // a delivery is scheduled
   bool has_ended;          // the peer's EOF has arrived
   bool is_reset;
+  bool is_forgotten;       // nothing arrives any more
   bool output_ended;
   bool is_answered;        // the connect has completed
   int32_t answer;
@@ -99,6 +100,14 @@ typedef struct durable_write {
   uint64_t length;
 } durable_write;
 
+// One direction between two hosts.
+typedef struct world_link {
+  bool is_blocked;
+  uint32_t bytes_per_second;  // 0: unlimited
+  uint64_t free_at;           // when its queue is empty
+  uint64_t sent;
+} world_link;
+
 typedef struct world_driver world_driver;
 
 typedef struct world_host {
@@ -119,7 +128,7 @@ struct cyc_world {
   world_event *heap;
   uint32_t heap_count, heap_capacity;
   world_host *hosts;
-  bool *blocked;  // [from * hosts + to]
+  world_link *links;  // [from * hosts + to]
   world_socket *sockets;
   uint32_t socket_count, socket_capacity, free_socket;
   uint16_t next_port;
@@ -142,6 +151,7 @@ struct world_driver {
 };
 
 // world.c
+world_link *world_link_of(const cyc_world *w, uint32_t from, uint32_t to);
 void *world_grow(void *array, uint32_t count, uint32_t *capacity, size_t size);
 uint64_t world_below(cyc_world *w, uint64_t bound);
 uint64_t world_delay(cyc_world *w, uint64_t least, uint64_t spread);

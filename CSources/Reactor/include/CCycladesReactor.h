@@ -262,6 +262,13 @@ cyc_close_reason cyc_connection_reason(const cyc_reactor *reactor, uint64_t id, 
 /// undelivered. Makes a system call.
 bool cyc_connection_has_ended(const cyc_reactor *reactor, uint64_t id);
 
+/// Whether the connection has a backlog, which the peer's machine has acknowledged part of within
+/// the last `within_ms`. That tells a slow link from a dead one.
+bool cyc_connection_is_transferring(const cyc_reactor *reactor, uint64_t id, uint32_t within_ms);
+
+/// The bytes that have arrived and are not delivered yet, such as the beginning of a frame.
+uint32_t cyc_connection_buffered(const cyc_reactor *reactor, uint64_t id);
+
 /// Overrides the option `keepalive_s` for one connection.
 void cyc_connection_set_keepalive(const cyc_reactor *reactor, uint64_t id, uint32_t idle_s);
 

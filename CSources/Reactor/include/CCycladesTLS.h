@@ -40,6 +40,7 @@ typedef struct cyc_tls_use {
   cyc_tls *tls;      ///< NULL: plaintext
   bool is_any;       ///< skip hostname verification
   const char *name;  ///< hostname to verify; NULL: the address connected to
+  bool or_address;   ///< a certificate without any name may have the address instead of `name`
 } cyc_tls_use;
 
 /// Writes the message for the result of an event that reports a failed handshake.

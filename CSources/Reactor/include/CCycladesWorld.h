@@ -69,6 +69,17 @@ cyc_world_statistics cyc_world_report(const cyc_world *world);
 /// Blocks or unblocks the link `from` -> `to`. Blocked data is delayed, not lost.
 void cyc_world_block(cyc_world *world, uint32_t from, uint32_t to, bool is_blocked);
 
+/// Limits the link `from` -> `to` to so many bytes a second; 0 for no limit. Its streams share
+/// one queue, in which each may have its window.
+void cyc_world_limit(cyc_world *world, uint32_t from, uint32_t to, uint32_t bytes_per_second);
+
+/// The bytes that were sent on the link `from` -> `to`.
+uint64_t cyc_world_sent(const cyc_world *world, uint32_t from, uint32_t to);
+
+/// Silences the present connections between two hosts for good, as a firewall does that has lost
+/// its table. New connections work.
+void cyc_world_forget(cyc_world *world, uint32_t a, uint32_t b);
+
 /// Resets every connection between two hosts.
 void cyc_world_reset(cyc_world *world, uint32_t a, uint32_t b);
 

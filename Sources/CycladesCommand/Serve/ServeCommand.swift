@@ -45,6 +45,7 @@ struct ServeCommand: AsyncParsableCommand {
     var logger = try settings.monitoring.logger(label: "cyclades")
     logger.logLevel = try settings.parsedLogLevel()
     if let warning = source.warning { logger.warning("\(warning)") }
+    await settings.awaitOwnName(logger)
     let joined = try await settings.joinedCluster(logger)
     var configuration =
       try joined.map(settings.serverConfiguration(joining:)) ?? settings.serverConfiguration()

@@ -25,6 +25,8 @@ final class StoreMonitor: Monitor {
     }
   }
 
+  func restartObstacle() throws(HTTPResponse) -> String? { try cluster.value().restartObstacle }
+
   func permissions(of request: HTTPRequest) throws(HTTPResponse) -> (String) -> Bool {
     let sample = try node.value()
     guard sample.knowsUsers else {

@@ -8,7 +8,7 @@ package struct JobNodeSample: Sendable {
   let ledger: HostMetrics
   let activity: JobOverview.Activity
 
-  package var hasQuorum: Bool { ledger.hasQuorum }
+  package var hasQuorum: Bool { ledger.quorums.hasAll }
 
   package var metrics: MetricSet {
     var set = MetricSet([ledger])

@@ -9,6 +9,11 @@ final class ShuffleClient: Endpoint {
   private var peers: [ConnectionID: WorkerID] = [:]
   /// Messages queued for connections that are not open yet.
   private var early: [ConnectionID: [Message]] = [:]
+  /// The connection on which a reply is due, with the part of a frame that has arrived.
+  private var silence: (connection: ConnectionID, bufferedBytes: Int, checks: Int)?
+
+  /// Checks are counted instead of time, because this worker may have been too busy to read.
+  static let silentChecksMax = 5
 
   private enum Message {
     case frame(Frame)
@@ -58,6 +63,18 @@ final class ShuffleClient: Endpoint {
     send(.frame(end), on: connection)
   }
 
+  /// Call it every `interval` while a reply of a worker is due. It closes a connection that has fallen
+  /// silent, as when a firewall forgets it, so that the pull is repeated on a new one.
+  func checkSilence(of worker: WorkerID, interval: Duration) {
+    guard let connection = connections[worker], early[connection] == nil else { return }
+    let buffered = reactor.bufferedBytes(connection)
+    guard let known = silence, known.connection == connection, known.bufferedBytes == buffered,
+      !reactor.isTransferring(connection, within: interval)
+    else { return silence = (connection, buffered, 0) }
+    silence?.checks += 1
+    if known.checks + 1 == Self.silentChecksMax { reactor.close(connection, flush: false) }
+  }
+
   private func send(_ message: Message, on connection: ConnectionID) {
     if early[connection]?.append(message) != nil { return }
     switch message {
@@ -85,6 +102,7 @@ final class ShuffleClient: Endpoint {
 
   func received(_ connection: ConnectionID, frame bytes: Bytes) {
     defer { wake() }
+    if silence?.connection == connection { silence = nil }
     do {
       if let block = try Block(received: bytes, in: reactor.pool) {
         guard block.name.job == job else { return }

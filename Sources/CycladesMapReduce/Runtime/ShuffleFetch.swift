@@ -67,6 +67,11 @@ final class ShuffleFetch {
   /// Whether the map that is needed next has a source.
   var hasSource: Bool { head < flows.count && flows[head].source != nil }
 
+  /// The worker that has yet to answer the pull of the map that is needed next.
+  var awaitedWorker: WorkerID? {
+    head < flows.count && flows[head].isPulling ? flows[head].source?.worker : nil
+  }
+
   /// Whether `takePulls` has a pull for the map that is needed next.
   var isToBePulled: Bool { hasSource && !flows[head].isPulling && !flows[head].isComplete }
 

@@ -155,6 +155,9 @@ final class WorkerTasks {
     send(Frame(.heartbeat, job: job))
     if case .fetch(_, let fetch, _, let attempt)? = running, let map = fetch.waitingFor {
       let silence = Duration.nanoseconds(reactor.now.nanoseconds - fetch.lastProgress)
+      if let worker = fetch.awaitedWorker {
+        client.checkSilence(of: worker, interval: session.timeout / 5)
+      }
       if let source = fetch.unreachable {
         report(.unreachable, attempt) {
           $0.map = map

@@ -21,8 +21,12 @@ package protocol MonitoredActors: Sendable {
   private struct Pulse {
     let time = ContinuousClock.now
     var isMember = true
-    var hasQuorum = false
+    var quorums = Quorums()
+    /// Without a replica, a reactor would not notice that from its quorums.
+    var isCutOff = true
     var isDiskStalled = false
+
+    var hasQuorum: Bool { quorums.hasAny && !isCutOff }
   }
 
   private struct State {
@@ -154,18 +158,18 @@ package protocol MonitoredActors: Sendable {
     var parts: [Pulse] = []
     for reactor in reactors {
       let part = await reactor.inspect { host, map in
-        // Without a replica, a reactor would not notice that it is cut off.
         let isCutOff =
           host.held.isEmpty && host.connectedPeers.isEmpty && map?.listedNodes.count != 1
         return Pulse(
-          isMember: host.isMember(of: map), hasQuorum: host.hasQuorum && !isCutOff,
+          isMember: host.isMember(of: map), quorums: host.quorums, isCutOff: isCutOff,
           isDiskStalled: host.diskFault == .stalled)
       }
       guard let part else { return nil }
       parts.append(part)
     }
     let pulse = Pulse(
-      isMember: parts.allSatisfy(\.isMember), hasQuorum: parts.allSatisfy(\.hasQuorum),
+      isMember: parts.allSatisfy(\.isMember), quorums: Quorums(parts.map(\.quorums)),
+      isCutOff: parts.contains(where: \.isCutOff),
       isDiskStalled: parts.contains(where: \.isDiskStalled))
     state.withLock { $0.pulse = pulse }
     return pulse

@@ -7,6 +7,8 @@ package struct AppReport: Codable, Sendable {
   package let status: AppStatus
   /// The same nodes and groups as the server would report them, for the rules that both share.
   package let groups: StatusReport
+  /// See `ClusterSurvey`. Release 0.4.0 does not send it.
+  package let restartObstacle: String?
 
   static let codec = StateCodec<AppReport>.codable()
 
@@ -23,6 +25,7 @@ package struct AppReport: Codable, Sendable {
       groups.mapLearners = map.learners
     }
     self.groups = groups
+    restartObstacle = survey.restartObstacle
 
     func sample(of shard: UInt32) -> AppSample? { survey.best[shard].flatMap { samples[$0.node] } }
     let lags = survey.groupLags
@@ -65,6 +68,7 @@ extension ClusterSurvey {
     for index in report.nodes.indices {
       report.nodes[index].isDiskFull = samples[report.nodes[index].id]?.figures.isDiskFull
     }
+    report.setLags(samples.values.compactMap(\.lagBytes))
     self.init(report, replicas: samples.mapValues(\.replicas), older: view.older)
   }
 }

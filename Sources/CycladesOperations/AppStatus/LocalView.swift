@@ -10,6 +10,8 @@ struct AppSample: Codable, Sendable {
   /// By shard.
   let appVersions: [UInt32: Int]
   var actors: [UInt32: AppStatus.Actors]?
+  /// By node; see `ReplicaHost.lagBytes`.
+  var lagBytes: [UInt32: Int]?
 }
 
 /// What an app's node knows without asking the others. Its reactors only copy their figures.
@@ -19,6 +21,7 @@ struct LocalView: Sendable {
     let groups: [GroupStatus]
     let log: LogStatus
     let diskFaults: [NodeID: DiskFault]
+    let lagBytes: [NodeID: Int]
     var planned: [UInt32: [UInt32]] = [:]
     var appVersions: [UInt32: Int] = [:]
 
@@ -27,6 +30,7 @@ struct LocalView: Sendable {
         host.status(of:))
       log = host.logStatus
       diskFaults = host.diskFaults
+      lagBytes = host.lagBytes
       for group in groups {
         planned[group.id] = map?.voters(of: group.id).map(\.rawValue)
         appVersions[group.id] = (host.appMachine(of: group.id) as? any AppMachine)?.appVersion
@@ -125,7 +129,10 @@ struct LocalView: Sendable {
         divergences: logs.reduce(0) { $0 + Int($1.audits.begunAnew + $1.audits.undecided) },
         certificateExpiry: certificateExpiry),
       replicas: parts.flatMap(\.groups).filter { $0.role != nil }.map(ReplicaSample.init),
-      appVersions: parts.reduce(into: [:]) { $0.merge($1.appVersions) { $1 } })
+      appVersions: parts.reduce(into: [:]) { $0.merge($1.appVersions) { $1 } },
+      lagBytes: parts.flatMap(\.lagBytes).reduce(into: [:]) {
+        $0[$1.key.rawValue, default: 0] += $1.value
+      } as [UInt32: Int])
   }
 
   /// The waits of a report of this node, and those of its join and of an upgrade.

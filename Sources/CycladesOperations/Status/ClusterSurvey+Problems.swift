@@ -67,6 +67,9 @@ extension ClusterSurvey {
       .warning, "Node", nodes.map(\.id).filter { lag(of: $0) > Self.lagMax }, "is", "are",
       "more than \(Self.lagMax) log entries behind.")
     add(
+      .warning, "Node", nodes.map(\.id).filter { isBehind($0) && lag(of: $0) <= Self.lagMax }, "is",
+      "are", "catching up. Do not stop another node.")
+    add(
       .warning, "Node", ids { $0.usedBytes >= ($0.limitBytes ?? .max) / 10 * 9 }, "uses", "use",
       "over 90 % of the memory limit, at which writes are refused.")
     add(

@@ -11,6 +11,7 @@ package struct ClusterSurvey {
   static let lagMax = 1000
 
   /// - Parameters:
+  ///   - report: With the lags that all leaders report.
   ///   - replicas: By node, for those that have answered.
   ///   - older: The nodes whose release sends no samples.
   package init(_ report: StatusReport, replicas: [UInt32: [ReplicaSample]], older: Set<UInt32>) {
@@ -45,6 +46,23 @@ package struct ClusterSurvey {
   /// The most entries by which one of a node's replicas trails its leader.
   package func lag(of node: UInt32) -> Int {
     (replicas[node] ?? []).reduce(0) { max($0, lag(of: $1, on: node)) }
+  }
+
+  /// Whether a node lacks many entries or many bytes.
+  func isBehind(_ node: UInt32) -> Bool {
+    lag(of: node) > Self.lagMax
+      || report.nodes.contains {
+        $0.id == node && $0.isConnected && $0.lagBytes ?? 0 > StatusReport.lagBytesMax
+      }
+  }
+
+  /// Why no further node should be stopped now; `nil` if any one may.
+  package var restartObstacle: String? {
+    var report = corrected
+    if let map = best[report.mapGroup]?.view { report.mapLearners = map.learners }
+    let silent = report.nodes.first { state(of: $0) == "silent" }
+    return report.outage ?? report.degradations.first
+      ?? silent.map { "node \($0.id) does not answer" }
   }
 
   /// By group, the lag of the slowest replica that has answered.
@@ -101,7 +119,7 @@ package struct ClusterSurvey {
     let isCurrent =
       isMember(of: map, presumed: report.mapLeader)
       && ownMap?.applied ?? -1 >= best[map]?.view.commit ?? 0
-    guard isCurrent || !onMap, lag(of: own) <= Self.lagMax else { return false }
+    guard isCurrent || !onMap, !isBehind(own) else { return false }
     return (report.shards + (report.spares ?? [])).allSatisfy {
       $0.planned?.contains(own) == false || isMember(of: $0.id, presumed: $0.leader)
     }

@@ -1,7 +1,10 @@
 import Synchronization
 
-/// Decides whether a node should get clients, and whether a rolling restart may proceed.
+/// Decides whether a node should get clients. `ClusterSurvey.restartObstacle` tells whether another node
+/// may be stopped.
 package final class Readiness: Sendable {
+  /// Kubernetes goes on with a rollout once a restarted node is ready, so that waits for its catch-up.
+  ///
   /// Checked only until it holds. While shards move, all nodes may be learners of some at once,
   /// and must not all lose their clients for that.
   private let hasVoted = Atomic(false)
@@ -16,6 +19,9 @@ package final class Readiness: Sendable {
   }
 
   /// Why the node is not ready; `nil` if it is.
+  ///
+  /// - Parameter hasQuorum: Whether any of its shards has. One that has none may have replicas on all
+  ///   nodes that are left, which still serve the others.
   package func obstacle(hasQuorum: Bool, isDiskStalled: Bool) -> String? {
     if isDiskStalled { return "the disk is stalled" }
     guard hasQuorum else { return "no quorum" }

@@ -31,6 +31,9 @@ public struct StatusReport: Codable, Sendable, Equatable {
     public var clockError: Int?
     /// The highest cluster version that its build supports; `nil` until it has connected once.
     public var supportedVersion: UInt32?
+    /// The bytes that it lacks while it catches up; `nil` if it keeps up. A single node reports only
+    /// the shards that it leads.
+    public var lagBytes: Int?
 
     package init(
       id: UInt32, peerAddress: String, weight: UInt32, isDraining: Bool, isAway: Bool? = nil,

@@ -3,6 +3,14 @@ package enum HostBug: String, CaseIterable, Sendable {
   /// Each membership that a replica replays replaces the recorded folders of its members, and a new
   /// replica ignores a founder with another folder.
   case staleIncarnation
+  /// Nodes do not compare the folders of their founders.
+  case mixesIdentities
+  /// The clock in a heartbeat counts as the sender's present time.
+  case delayIsSkew
+  /// A connection that has fallen silent is never replaced.
+  case keepsSilentLinks
+  /// The frames of a snapshot are requested again after a fixed time.
+  case repeatsPulls
 
   /// Nodes keep evicting for another whose last report said that it was over its limit.
   case evictsForSilentNode
@@ -27,7 +35,9 @@ package enum HostBug: String, CaseIterable, Sendable {
   case foundsWithoutAsking
 
   /// By the simulator that finds them.
-  package static let ofStore = [staleIncarnation]
+  package static let ofStore = [
+    staleIncarnation, mixesIdentities, delayIsSkew, keepsSilentLinks, repeatsPulls,
+  ]
   package static let ofCaches = [evictsForSilentNode]
   package static let ofMemberChanges = [addReturnsEarly, timeoutIsNotDone, removalReturnsEarly]
   package static let ofApps = [silentPeerIsOld, foundsWithoutAsking]

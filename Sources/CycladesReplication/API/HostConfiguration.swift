@@ -108,6 +108,13 @@ public struct HostConfiguration: Sendable {
   /// folder knows nothing of until the group's leader contacts it. That holds for founding members
   /// too, which might otherwise found the group a second time.
   public var isJoining = false
+  /// Whether a node with a blank folder may found the cluster. If not, it votes only once it has met
+  /// a node that has.
+  package var mayFound = true
+  /// How long such a node waits for the other founders before a majority of them suffices.
+  package var foundingWait = Duration.zero
+  /// The default of that for servers and apps. Machines that boot together start within it.
+  package static let usualFoundingWait = Duration.seconds(15)
   /// A fingerprint of the settings that determine the machines' initial state, because a log is
   /// only meaningful for that state. Identical on all nodes and never changed; 0 disables the
   /// check.
@@ -138,7 +145,7 @@ public struct HostConfiguration: Sendable {
   /// Replaces `foundingSource`, while a backup is restored.
   package var givenSource: FoundingSource?
   package var plantedBug: HostBug?
-  /// Tests turn it off for a node that speaks like release 0.3.0.
+  /// Tests turn it off for a node that speaks like release 0.3.0, without bundles and pongs.
   package var usesBundles = true
   /// Whether this is the host of a `Replica`, whose errors name the fields of its configuration.
   var isOfReplica = false

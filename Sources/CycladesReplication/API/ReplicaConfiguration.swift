@@ -35,6 +35,8 @@ public struct ReplicaConfiguration: Sendable {
   /// Whether the founders come from a `ClusterSearch`, and the replica adds itself to the group.
   package var joinsAutomatically = false
   /// See `HostConfiguration`.
+  package var mayFound = true
+  package var foundingWait = Duration.zero
   package var app: AppSettings?
   var plantedBug: HostBug?
   /// The write quorum: how many replicas must have a command on disk before it is decided; `nil`
@@ -75,6 +77,8 @@ public struct ReplicaConfiguration: Sendable {
     host.limits = limits
     host.lease = lease
     host.isJoining = isJoining
+    host.mayFound = mayFound
+    host.foundingWait = foundingWait
     host.founders = founders
     host.refitsBlankFolder = joinsAutomatically
     host.app = app

@@ -6,15 +6,18 @@ import Logging
 ///
 /// The log bypasses the page cache, so entries come from the disk, and the read is asynchronous. It
 /// covers one piece of a segment, starting at the first requested entry. The entries in that piece
-/// are sent. They may be few, because other groups' entries lie between them, and the peer asks for
-/// the rest.
+/// are sent. They may be few, because other groups' entries lie between them. Further pieces follow
+/// while the peer's credit lasts; see `LogFetcher`.
 ///
 /// The segment may be dropped before the read happens, so every frame is verified.
 final class EntryProvider: FileCompletion {
   private struct Reading {
     var peer: NodeID
     var from: Slot
+    var through: Slot
     var piece: LogPiece
+    /// The bytes that the peer still takes.
+    var credit: Int
   }
 
   private let group: UInt32
@@ -22,6 +25,10 @@ final class EntryProvider: FileCompletion {
   private unowned let host: any GroupHost
   /// Reads in flight: at most one per peer, which asks again after a timeout.
   private var readings: [UInt64: Reading] = [:]
+  /// The credit of the request that the core is handling, in bytes.
+  var credit = 0
+
+  private static let creditMax = 16 << 20
 
   init(group: UInt32, index: Int, host: any GroupHost) {
     self.group = group
@@ -31,14 +38,22 @@ final class EntryProvider: FileCompletion {
 
   /// Sends a peer a prefix of these slots, which must be decided and durable.
   func provide(_ peer: NodeID, from: Slot, through: Slot) {
+    guard readings[UInt64(peer.rawValue)] == nil else { return }
+    _ = read(for: peer, from: from, through: through, credit: min(credit, Self.creditMax))
+  }
+
+  /// Begins to read a piece; false if the log lacks the slot.
+  private func read(for peer: NodeID, from: Slot, through: Slot, credit: Int) -> Bool {
+    guard let piece = host.log.piece(group: index, from: from, through: through) else {
+      return false
+    }
     let token = UInt64(peer.rawValue)
-    guard readings[token] == nil,
-      let piece = host.log.piece(group: index, from: from, through: through)
-    else { return }
-    readings[token] = Reading(peer: peer, from: from, piece: piece)
+    readings[token] = Reading(
+      peer: peer, from: from, through: through, piece: piece, credit: credit)
     host.reactor.read(
       piece.byteCount, from: piece.descriptor, at: Int64(piece.offset), completion: self,
       token: token)
+    return true
   }
 
   func completed(_ token: UInt64, result: Int) {
@@ -71,8 +86,16 @@ final class EntryProvider: FileCompletion {
       kind: .learn, cluster: host.cluster, group: group, sender: host.node, bodyByteCount: size)
     header.slot = reading.from
     header.count = UInt32(found.count)
+    if size < reading.credit, found.count == reading.piece.frames.count,
+      host.hasProvider(self, of: index),
+      read(
+        for: reading.peer, from: reading.from + Slot(found.count), through: reading.through,
+        credit: reading.credit - size)
+    {
+      header.flags = Frames.hasSuccessor
+    }
     let all = buffer.freeze()
     all.seal(&header)
-    host.send(all, to: reading.peer)
+    host.transfer(all, to: reading.peer)
   }
 }

@@ -54,7 +54,9 @@ extension Group {
     if app != nil, from == 1, appliedSlot > 0 {
       return host.offerFirstSnapshot(index, through: appliedSlot, to: peer)
     }
-    if !repair(peer, from: from) { provider.provide(peer, from: from, through: through) }
+    if repair(peer, from: from) { return }
+    if app == nil, host.offerSnapshot(index, to: peer, insteadOfLogFrom: from) { return }
+    provider.provide(peer, from: from, through: through)
   }
 
   /// Offers a snapshot to a peer that would otherwise replay the slot in which it diverged.

@@ -66,7 +66,21 @@ extension Group {
       default: break
       }
     }
-    step(.received(message, from: peer, incarnation: incarnation))
+    guard case .learn(let entries) = message else {
+      return step(.received(message, from: peer, incarnation: incarnation))
+    }
+    let (commit, now) = (core.commit, reactor.now.nanoseconds)
+    let isNext = fetcher.append(
+      entries, after: commit, from: peer, incarnation: incarnation, now: now)
+    // A core that is too far ahead of its disk asks for them later.
+    if isNext, core.fetchedBytes <= max(0, core.fetchedBytesMax) { replayFetched() }
+  }
+
+  /// Gives the core the next of the entries that were fetched ahead.
+  func replayFetched() {
+    if isVotingSuspended, host.isReceivingSnapshot(index) { return }
+    let commit = core.commit
+    if let batch = fetcher.batch(after: commit) { step(batch) }
   }
 
   /// Whether this node is no longer a member, as far as it knows at `now`.

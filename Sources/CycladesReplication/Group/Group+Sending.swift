@@ -26,6 +26,7 @@ extension Group {
     switch message {
     case .accept(let entry):
       host.send(entry: frame(of: entry), to: peer, isUrgent: !core.isSpared(peer))
+    case .fetch(let slot, _): fetch(from: slot, message, of: peer)
     case .promise(_, _, _, let entries, _), .learn(let entries):
       let frames = entries.map { frame(of: $0) }
       let size = frames.reduce(0) { $0 + $1.byteCount }
@@ -49,6 +50,25 @@ extension Group {
       if case .canvass = message, isLongLeaderless, peer == members.last {
         preVoteNonMembers(&header)
       }
+    }
+  }
+
+  private func fetch(from slot: Slot, _ message: Message, of peer: NodeID) {
+    // The core asks again after the snapshot. An outvoted replica keeps up with the log meanwhile.
+    if rebuild == nil, host.isReceivingSnapshot(index) { return }
+    let (host, index) = (host, index)
+    let action = fetcher.fetch(from: slot, of: peer, now: reactor.now.nanoseconds) {
+      host.fetchCredit(of: index)
+    } isOverdue: {
+      host.isTransferOverdue(from: $0, askedAt: $1, quietMax: $2)
+    }
+    switch action {
+    case .send(let credit):
+      var header = WireHeader(message, cluster: cluster, group: id, sender: node)
+      header.count = UInt32(clamping: credit)
+      host.send(&header, RawSpan(), to: peer)
+    case .replay: host.scheduleReplay(index)
+    case .wait: break
     }
   }
 

@@ -47,6 +47,7 @@ final class Group {
   let reactor: Reactor
   private let payloads: PayloadPool
   let provider: EntryProvider
+  var fetcher: LogFetcher
   /// Both are set if the machine holds an app's typed state.
   private let history: AppHistory?
   private(set) var app: (any AppMachine)?
@@ -106,6 +107,7 @@ final class Group {
     payloads = host.payloads
     incoming = ProposalQueue(host: host)
     provider = EntryProvider(group: id, index: index, host: host)
+    fetcher = LogFetcher(timeout: timing.electionTimeout)
     history = recovered.history
     machine = recovered.machine
     if let failure = (machine as? any HaltingMachine)?.failure { throw failure }
@@ -210,6 +212,7 @@ final class Group {
   func tick(now: UInt64, present: [NodeID]) {
     if core.leader != nil { ledAt = now }
     step(.tick(now: now))
+    fetcher.tick(commit: withCore { $0.commit }, now: now)
     if rebuild != nil, !isUnloaded { continueRebuild(now: now) }
     if leads, !drainExpired(), !hasWork, !expireIfDue(), !staysAwake {
       step(.idle(present: present))

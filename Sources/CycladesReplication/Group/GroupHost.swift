@@ -23,6 +23,16 @@ protocol GroupHost: AnyObject {
   /// The nodes that are connected now.
   var connected: [NodeID] { get }
   func send(_ frame: Bytes, to peer: NodeID)
+  /// Sends a frame of missed entries, without delaying other messages.
+  func transfer(_ frame: Bytes, to peer: NodeID)
+  /// See `TransferProgress.isOverdue`.
+  func isTransferOverdue(from peer: NodeID, askedAt: UInt64, quietMax: UInt64) -> Bool
+  /// How many bytes a group may fetch ahead, besides what the other groups do.
+  func fetchCredit(of group: Int) -> Int
+  /// Whether the host still runs the replica that a provider belongs to.
+  func hasProvider(_ provider: EntryProvider, of group: Int) -> Bool
+  /// Calls the replica's `replayFetched` in the next event loop iteration.
+  func scheduleReplay(_ group: Int)
   /// Sends an entry's frame. One that is not urgent may be delayed briefly, to be coalesced.
   func send(entry frame: ByteSlice, to peer: NodeID, isUrgent: Bool)
   func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID)
@@ -37,6 +47,8 @@ protocol GroupHost: AnyObject {
   func leaderChanged(_ group: Int)
   func membershipChanged(_ group: Int, _ membership: Membership)
   func offerSnapshot(_ group: Int, to peer: NodeID)
+  /// Offers a snapshot if that is much smaller than the log from `slot` on; false if not.
+  func offerSnapshot(_ group: Int, to peer: NodeID, insteadOfLogFrom slot: Slot) -> Bool
   /// Offers a peer without a state a snapshot of an app's group, once one of `slot` is written.
   func offerFirstSnapshot(_ group: Int, through slot: Slot, to peer: NodeID)
   /// Offers a snapshot of `slot` or later, as soon as one is written; false if none can be now.

@@ -4,15 +4,23 @@ import CycladesTransport
 /// The cluster's wall clock: this node's own while the majority agrees with it, else the median.
 ///
 /// The leader's time expires keys on all nodes. One machine whose clock is ahead, say after booting
-/// with a hardware clock in local time, must not expire keys hours early. So every heartbeat
-/// carries the sender's clock, and a connection starts with a heartbeat: an elected leader has
-/// already heard the clocks of its voters.
+/// with a hardware clock in local time, must not expire keys hours early. So a connection starts with
+/// the sender's clock: an elected leader has already heard the clocks of its voters.
+///
+/// A peer's answer to a ping was written at some time during the round trip, so a reading is an
+/// interval. A clock counts as different only if all of its interval is.
 struct ClusterClock {
   /// A reading of a node's wall clock, assumed to advance with this host's monotonic clock.
   private struct Reading {
-    /// The offset from the monotonic clock, in milliseconds.
-    var offset: Int64
+    /// The possible offsets from the monotonic clock, in milliseconds.
+    var offsets: ClosedRange<Int64>
     var heardAt: Instant
+    /// Whether round trips have measured it. Otherwise its delay is a guess.
+    var isMeasured = false
+
+    func nearest(to offset: Int64) -> Int64 {
+      min(max(offset, offsets.lowerBound), offsets.upperBound)
+    }
   }
 
   private let own: NodeID
@@ -25,8 +33,10 @@ struct ClusterClock {
   private var wrongSince: Instant?
   private var warnings = LogRateLimiter()
 
-  /// Clocks within this many milliseconds agree; readings take time in transit.
+  /// Clocks within this many milliseconds agree.
   private static let tolerance: Int64 = 1000
+  /// The longest delay of a peer's first heartbeat that is not taken for a skew, in milliseconds.
+  private static let presumedDelayMax: Int64 = 60_000
   /// Older readings are dropped, because monotonic clocks drift too.
   private static let validity = Duration.seconds(3600)
   /// An error is reported only after this long: a late heartbeat makes a clock look wrong briefly.
@@ -43,12 +53,40 @@ struct ClusterClock {
     return max(majority, wall) - min(majority, wall) <= Self.tolerance ? wall : majority
   }
 
-  /// Records a node's wall clock, in milliseconds since 1970. Call it regularly for this node too.
+  /// Records a wall clock, in milliseconds since 1970, as that of `now`. Call it regularly for this
+  /// node, and for peers that answer no pings.
   mutating func hear(_ wall: UInt64, from node: NodeID, at now: Instant) {
-    guard wall > 0, wall < Self.limit else { return }
-    let offset = Int64(wall) - Self.milliseconds(now)
-    let known = readings.updateValue(Reading(offset: offset, heardAt: now), forKey: node)?.offset
-    if node == own || known.map({ abs($0 - offset) > Self.tolerance }) ?? true { updateMedian(now) }
+    guard let offset = Self.offset(of: wall, at: now) else { return }
+    store(Reading(offsets: offset...offset, heardAt: now), of: node)
+  }
+
+  /// Records a wall clock that a peer has read between `sentAt` and `now`.
+  mutating func hear(_ wall: UInt64, from node: NodeID, since sentAt: Instant, at now: Instant) {
+    guard let low = Self.offset(of: wall, at: now), let high = Self.offset(of: wall, at: sentAt)
+    else { return }
+    // Both clocks are rounded down.
+    var offsets = low - 1...max(low, high) + 1
+    if let known = readings[node], known.isMeasured, known.offsets.overlaps(offsets) {
+      offsets = offsets.clamped(to: known.offsets)
+    }
+    store(Reading(offsets: offsets, heardAt: now, isMeasured: true), of: node)
+  }
+
+  /// Takes the clock in a heartbeat, whose delay is unknown, only until a ping has measured it. Returns
+  /// whether it contradicts the peer's reading, so that a ping is due.
+  mutating func overhear(_ wall: UInt64, from node: NodeID, at now: Instant) -> Bool {
+    guard let offset = Self.offset(of: wall, at: now) else { return false }
+    if let known = readings[node] {
+      return abs(known.nearest(to: offset) - offset) > Self.tolerance
+    }
+    store(Reading(offsets: offset...offset + Self.presumedDelayMax, heardAt: now), of: node)
+    return false
+  }
+
+  private mutating func store(_ reading: Reading, of node: NodeID) {
+    let known = readings.updateValue(reading, forKey: node)?.offsets.lowerBound
+    let hasMoved = known.map { abs($0 - reading.offsets.lowerBound) > Self.tolerance } ?? true
+    if node == own || hasMoved { updateMedian(reading.heardAt) }
   }
 
   /// Drops a node's reading from the next median.
@@ -57,8 +95,8 @@ struct ClusterClock {
   /// The skew, in seconds, of each node whose clock is wrong; negative if it is slow.
   var errors: [NodeID: Int] {
     guard let median else { return [:] }
-    return readings.mapValues { $0.offset - median }.filter { abs($0.value) > Self.tolerance }
-      .mapValues { Int($0 / 1000) }
+    return readings.mapValues { $0.nearest(to: median) - median }
+      .filter { abs($0.value) > Self.tolerance }.mapValues { Int($0 / 1000) }
   }
 
   /// The skew of this node's clock, in seconds, once it has lasted long enough to report.
@@ -78,11 +116,16 @@ struct ClusterClock {
     for (node, reading) in readings where now - reading.heardAt > Self.validity {
       readings[node] = nil
     }
-    let offsets = readings.values.map(\.offset).sorted()
+    let ownOffset = readings[own]?.offsets.lowerBound
+    let offsets = readings.values.map { $0.nearest(to: ownOffset ?? .min) }.sorted()
     let median = offsets[(offsets.count - 1) / 2]
     self.median = median
-    let isWrong = readings[own].map { abs($0.offset - median) > Self.tolerance } ?? false
+    let isWrong = ownOffset.map { abs($0 - median) > Self.tolerance } ?? false
     wrongSince = isWrong ? wrongSince ?? now : nil
+  }
+
+  private static func offset(of wall: UInt64, at time: Instant) -> Int64? {
+    wall > 0 && wall < limit ? Int64(wall) - milliseconds(time) : nil
   }
 
   private static func milliseconds(_ now: Instant) -> Int64 { Int64(now.nanoseconds / 1_000_000) }

@@ -19,8 +19,9 @@ package struct HostMetrics: Sendable {
   fileprivate let tls: TLS?
 
   package let diskFault: DiskFault?
-  /// See `ReplicaHost.hasQuorum`.
-  package let hasQuorum: Bool
+  package let quorums: Quorums
+  /// The peers that are reached through another node.
+  fileprivate let relayed: [NodeID]
 
   /// Call on the host's reactor.
   package init(_ host: ReplicaHost) {
@@ -35,7 +36,8 @@ package struct HostMetrics: Sendable {
         lag: Int(core.lag))
     }
     self.peers = peers
-    hasQuorum = host.hasQuorum
+    quorums = host.quorums
+    relayed = host.peerDirectory.relayed
     diskFault = host.diskFault
     (counters, log, disk) = (host.counters, host.logStatus, host.snapshots.space)
     fsyncTimes = host.storage.counters.writeTimes
@@ -43,18 +45,44 @@ package struct HostMetrics: Sendable {
   }
 }
 
+/// How many of a node's groups have a leader and a quorum that the node can reach.
+package struct Quorums: Sendable {
+  fileprivate var reached = 0
+  fileprivate var missing = 0
+
+  package var hasAll: Bool { missing == 0 }
+  /// Whether the node can serve anything. A node without groups only forwards.
+  package var hasAny: Bool { reached > 0 || missing == 0 }
+
+  /// The sum over a node's reactors.
+  package init(_ parts: [Quorums] = []) {
+    for part in parts {
+      reached += part.reached
+      missing += part.missing
+    }
+  }
+}
+
 extension ReplicaHost {
-  /// Whether every group with a replica here has a leader, and a quorum that this node can reach.
-  package var hasQuorum: Bool {
+  /// Counts the groups that this node is a member of.
+  package var quorums: Quorums {
     func isReachable(_ other: NodeID) -> Bool { other == node || peerDirectory.isConnected(other) }
-    return held.allSatisfy { group in
+    var quorums = Quorums()
+    for group in held {
       guard let replica = member(group),
         replica.core.schedule.newest.members.contains(where: { $0.id == node })
-      else { return true }
+      else { continue }
       let membership = replica.core.schedule.current
-      return replica.core.leader.map(isReachable) == true
-        && membership.members.count { $0.kind.votes && isReachable($0.id) } >= membership.quorum
+      if replica.core.leader.map(isReachable) == true,
+        membership.members.count(where: { $0.kind.votes && isReachable($0.id) })
+          >= membership.quorum
+      {
+        quorums.reached += 1
+      } else {
+        quorums.missing += 1
+      }
     }
+    return quorums
   }
 
   /// The app version that a node's release declares; `nil` if it is not connected.
@@ -75,6 +103,9 @@ extension MetricSet {
     let peers = hosts.reduce(into: [NodeID: Bool]()) { $0.merge($1.peers) { $0 && $1 } }
     gauge("network_known_peers", "Other nodes that share a group with this one.", peers.count)
     gauge("network_active_peers", "Known peers that are connected.", peers.count { $0.value })
+    gauge(
+      "network_relayed_peers", "Peers that are reachable only through another node.",
+      Set(hosts.flatMap(\.relayed)).count)
     if let expiry = hosts.first?.tls?.expiry {
       gauge("tls_certificate_expiry_timestamp_seconds", "When the certificate expires.", expiry)
     }
@@ -88,7 +119,7 @@ extension MetricSet {
       members.allSatisfy(\.hasLeader))
     gauge(
       "server_has_quorum", "Whether all groups of this node have a leader and a reachable quorum.",
-      hosts.allSatisfy(\.hasQuorum))
+      hosts.allSatisfy(\.quorums.hasAll))
     gauge("server_is_leader", "Whether this node leads any group.", led > 0)
     gauge("server_groups", "Paxos groups with a replica on this node.", members.count)
     gauge("server_groups_led", "Paxos groups that this node leads.", led)

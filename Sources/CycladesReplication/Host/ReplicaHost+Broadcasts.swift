@@ -28,6 +28,27 @@ extension ReplicaHost {
     }
   }
 
+  /// Like ``notify(_:)`` for bulk, to the peers that `isWanted` selects. Such broadcasts keep their order
+  /// only among themselves.
+  package func stream(_ notice: RawSpan, to isWanted: (NodeID) -> Bool) {
+    for peer in peerDirectory.ids where !isStopping && isWanted(peer) {
+      var header = header(.notice, group: 0, bodyByteCount: notice.byteCount)
+      peerDirectory.send(&header, notice, to: peer, on: .messages)
+    }
+  }
+
+  /// Backpressure for `stream`: whether much of it waits for a peer.
+  package func isBacklogged(_ peer: NodeID) -> Bool {
+    peerDirectory.link(to: peer)?.messageBacklog ?? 0 > Self.streamedBytesMax
+  }
+
+  /// Whether that holds for any peer that has not timed out.
+  package var hasBacklog: Bool {
+    peerDirectory.ids.contains { isBacklogged($0) && peerDirectory.canServeRequests($0) }
+  }
+
+  private static let streamedBytesMax = 4 << 20
+
   func received(notice: RawSpan, from peer: NodeID) {
     if let marker = noticeHandler?.marker, notice.littleEndianInteger(as: UInt8.self) == marker {
       noticeHandler?.handle([UInt8](copying: notice), peer)

@@ -49,6 +49,7 @@ extension ReplicaHost {
       readdedFolders[peer] = nil
       stalls.forget(peer)
       clock.forget(peer)
+      identity.forget(peer)
     }
   }
 }

@@ -94,6 +94,7 @@ extension ReplicaHost {
     else { return refuse("the first frame is not a valid handshake") }
     announced = announcement
     if header.token == 0, header.extra == 0 {
+      if header.group == ProbeAnswer.running.rawValue { foundingWait?.noteRival(peer) }
       return .failure(PeerRefusal(reason: "node \(peer) has no data folder yet", prober: peer))
     }
     guard peer != node else {
@@ -107,6 +108,9 @@ extension ReplicaHost {
     guard header.extra == folder.identity.placement,
       configuration.mayShareState(with: header.chain)
     else {
+      if Founding(hello: header, announcement: announcement).isRunning {
+        foundingWait?.noteRival(peer)
+      }
       if configuration.isOfReplica, let own = configuration.founders {
         let other = ReplicaAnnouncement(decoding: announcement)?.founders
         return refuse(Founders.mismatch(own, of: node, other, of: peer))
@@ -129,6 +133,10 @@ extension ReplicaHost {
         peerDirectory.link(to: peer)?.reconnect()
       }
       return refuse(reason)
+    }
+    let founder = identity.conflict(with: peer, incarnation: header.token)
+    if founder != nil || header.group == BootConflict.otherCluster.rawValue {
+      return refuse(explainOtherCluster(of: peer, founder: founder), .otherCluster)
     }
     let isRefusing = header.group == BootConflict.declaredLost.rawValue
     if let refusal = app?.fence.refusal(of: peer, announcing: announcement, isRefusing: isRefusing)
@@ -202,14 +210,16 @@ extension ReplicaHost {
       || peerDirectory.origin(of: peer) ?? 0 != header.commit
       || other.requiredVersion > peerDirectory.compatibility(of: peer)?.requiredVersion ?? 0
     departures.cancel(peer)
-    let identity = PeerIdentity(node: peer, incarnation: header.token, bootNumber: bootID.number)
-    peerDirectory.noteHello(of: identity, other, now: now)
+    let process = PeerIdentity(node: peer, incarnation: header.token, bootNumber: bootID.number)
+    peerDirectory.noteHello(of: process, other, now: now)
+    identity.met(process)
+    foundingWait?.met(peer)
     if speaksForCluster { require(version: other.requiredVersion) }
     note(origin: header.commit, of: peer)
     peerDirectory.setAnnouncement(announcement, of: peer)
     stalls.relayedPeers.remove(peer)
     if Int(header.count) != configuration.share.count { stalls.relayedPeers.insert(peer) }
     if peerDirectory.link(to: peer) == nil || hasMoved { connect(to: peer, at: address) }
-    return .success((identity, hasChanged))
+    return .success((process, hasChanged))
   }
 }

@@ -3,7 +3,7 @@ import CycladesTransport
 import Logging
 
 // Node heartbeats (`pulse` on the wire). They feed the failure detector that all quiet groups
-// share, and carry the sender's wall clock, folder generation and disk health.
+// share, and carry the sender's wall clock, folder generation, disk health and `Introduction`.
 //
 // In a large cluster, only nodes that share a group exchange fast ones.
 
@@ -19,7 +19,11 @@ extension ReplicaHost {
   func exchangeHeartbeats() {
     if let due = peerDirectory.heartbeatsDue(now: now, interval: configuration.timing.heartbeat) {
       clock.hear(reactor.wallClockMilliseconds, from: node, at: reactor.clock)
+      continueFounding()
       sendHeartbeats(to: due)
+      if configuration.plantedBug != .keepsSilentLinks {
+        peerDirectory.checkLinks { stalls.isStalled($0, now: now) }
+      }
       updateWatchdog()
       if configuration.share.index == 0 { logPeerAndClockProblems() }
     }
@@ -52,20 +56,30 @@ extension ReplicaHost {
 
   func sendHeartbeat(to peer: NodeID, isSlow: Bool = false) {
     if isSlow { peerDirectory.slowPeers.insert(peer) } else { peerDirectory.slowPeers.remove(peer) }
-    var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
+    guard let output = output(to: peer) else { return }
+    let body = identity.takeIntroduction(for: peer)?.encoded ?? []
+    var heartbeat = header(.pulse, group: 0, bodyByteCount: body.count)
     heartbeat.flags = Frames.acceptsWatchdog | (isSlow ? Frames.isSlowHeartbeat : 0)
+    if usesBundles { heartbeat.flags |= Frames.answersPings }
     heartbeat.flags |= diskFault?.rawValue ?? 0
     heartbeat.extra = UInt64(configuration.share.index)
     heartbeat.count = UInt32(configuration.share.count)
     heartbeat.token = folderGeneration
     heartbeat.time = reactor.wallClockMilliseconds
-    send(&heartbeat, RawSpan(), to: peer)
+    output.send(&heartbeat, body.rawSpan)
   }
 
-  func receivedHeartbeat(_ heartbeat: WireHeader, from peer: NodeID) {
+  func receivedHeartbeat(_ heartbeat: WireHeader, _ body: RawSpan, from peer: NodeID) {
+    if !body.isEmpty, let introduction = Introduction(decoding: body) {
+      received(introduction, from: peer, reactor: heartbeat.extra)
+    }
     storage.note(folderGeneration: heartbeat.token, of: peer)
-    // A build before the first release sends 0, which is ignored.
-    clock.hear(heartbeat.time, from: peer, at: reactor.clock)
+    if heartbeat.flags & Frames.answersPings == 0 || configuration.plantedBug == .delayIsSkew {
+      // A build before the first release sends 0, which is ignored.
+      clock.hear(heartbeat.time, from: peer, at: reactor.clock)
+    } else if clock.overhear(heartbeat.time, from: peer, at: reactor.clock) {
+      peerDirectory.link(to: peer)?.ping()
+    }
     peerDirectory.noteHeartbeat(from: peer, now: now)
     noteSignOfLife(of: peer)
     if heartbeat.flags & Frames.isSlowHeartbeat != 0 {

@@ -68,8 +68,11 @@ extension ReplicaHost {
 
   /// Whether a peer's folder is the recorded one, or a member of a group here.
   func isKnown(folder incarnation: UInt64, of peer: NodeID) -> Bool {
-    folder.identity.peers[peer] == incarnation
-      || memberships(of: peer).contains { $0.incarnation == incarnation }
+    folder.identity.peers[peer] == incarnation || isMember(peer, withFolder: incarnation)
+  }
+
+  func isMember(_ peer: NodeID, withFolder incarnation: UInt64) -> Bool {
+    memberships(of: peer).contains { $0.incarnation == incarnation }
   }
 
   /// A peer's entries in the memberships of all replicas here.

@@ -15,7 +15,7 @@ import Logging
 //   none yet    A          nothing decided here: this node joins the running cluster;
 //                          something decided, and the peer's folder is unknown: refused
 //
-// Until its nodes have agreed on an origin, only the `FoundingCheck` protects a cluster.
+// Until its nodes have agreed on an origin, `ClusterIdentity` protects a cluster.
 
 extension ReplicaHost {
   /// The cluster ID, which distinguishes this cluster from others of the same name; `nil` until its

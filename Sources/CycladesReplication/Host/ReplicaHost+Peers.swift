@@ -35,21 +35,34 @@ extension ReplicaHost: PeerHost {
   var decisions: UInt64 { counters.decisions }
   var usesBundles: Bool { configuration.usesBundles }
 
-  func nextAddress(of peer: NodeID, after address: SocketAddress) -> SocketAddress {
-    peerDirectory[addressesOf: peer].next(after: address, own: configuration.peers[node])
+  var silenceMax: Duration { .nanoseconds(2 * configuration.timing.electionTimeout) }
+
+  var process: PeerIdentity {
+    PeerIdentity(node: node, incarnation: incarnation, bootNumber: bootID.number)
   }
 
-  func isCurrent(_ peer: PeerIdentity) -> Bool { peerDirectory.isCurrent(peer) }
+  func sendProbe(on connection: ConnectionID) { reactor.sendProbe(on: connection, configuration) }
+
+  func heard(clock wall: UInt64, from peer: NodeID, since sentAt: Instant) {
+    clock.hear(wall, from: peer, since: sentAt, at: reactor.clock)
+  }
 
   func opened(_ peer: NodeID) {
     logger.debug("peer connected", metadata: ["peer": "\(peer)"])
     // The hello may be the peer's last message, and only a present peer can time out.
     noteSignOfLife(of: peer)
+    identity.linkOpened(to: peer)
     sendHeartbeat(to: peer)
     // Origin and required version may have changed since the connection's first frame was written.
     if origin != nil && peerDirectory.origin(of: peer) != nil || compatibility.requiredVersion > 1 {
       resendHello(to: peer)
     }
+    announceToGroups(peer)
+  }
+
+  /// Tells the replicas that a peer's messages reach them now.
+  func announceToGroups(_ peer: NodeID) {
+    guard foundingWait == nil, !identity.ignores(peer) else { return }
     for index in held {
       guard let replica = member(index), mayCount(sender(peer), replica) else { continue }
       replica.step(.connected(peer, incarnation: peerDirectory.incarnation(of: peer)))
@@ -59,6 +72,7 @@ extension ReplicaHost: PeerHost {
   func lost(_ peer: NodeID) {
     // It may come back with an older build.
     stalls.listeningPeers.remove(peer)
+    stalls.activity.lostPeers.withLock { _ = $0.insert(peer) }
     for group in leaderHints.indices where leaderHints[group] == peer { leaderHints[group] = nil }
     for group in busy.groups { forwarders[group].lost(peer) }
   }

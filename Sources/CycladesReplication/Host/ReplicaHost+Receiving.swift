@@ -51,6 +51,7 @@ extension ReplicaHost {
     let isKnown = group < replicas.count
     guard isKnown || configuration.mayAddGroups else { return refuseCorruptFrame(from: peer) }
     if peerDirectory.isForeign(peer), !Origin.isAllowedFromForeignNode(kind) { return true }
+    if identity.ignores(peer), kind != .hello, kind != .pulse { return true }
     guard isKnown else {
       if kind == .request || kind == .query {
         complete(.notLeader(leader: nil), to: peer, group: group)
@@ -65,21 +66,35 @@ extension ReplicaHost {
       guard let payload = payloads.make(entry, header) else { return false }
       deliver(.accept(header.entry(payload)), header, from: sender)
     case .accepted: deliver(.accepted(header.ballot, through: header.slot), header, from: sender)
-    case .request: return receivedRequest(ByteSlice(retained()).slice(body), from: peer, group)
+    case .request:
+      return receivedRequest(
+        ByteSlice(retained()).slice(body), deadline: header.time, from: peer, group)
     case .reply: complete(remote: header, frame.extracting(body), group)
     case .query: receivedQuery(header, ByteSlice(retained()).slice(body), from: sender, group)
     case .notice: received(notice: frame.extracting(body), from: peer)
     case .hello: if case .failure = acceptHello(retained()) { return false }
-    case .pulse: receivedHeartbeat(header, from: peer)
-    case .snapshotHead, .snapshotPart, .snapshotEnd, .snapshotOffer, .snapshotPull:
+    case .pulse: receivedHeartbeat(header, frame.extracting(body), from: peer)
+    case .snapshotHead, .snapshotPart, .snapshotEnd:
+      peerDirectory.noteTransfer(from: peer, now: now)
       snapshots.received(header, retained(), from: peer)
+    case .snapshotOffer, .snapshotPull:
+      if kind == .snapshotOffer { member(group)?.fetcher.endRequest(to: peer) }
+      snapshots.received(header, retained(), from: peer)
+    case .fetch:
+      guard let message = header.message() else { return false }
+      member(group)?.provider.credit = Int(header.count)
+      deliver(message, header, from: sender)
     case .promise, .learn:
       guard
         let entries = Frames.entries(
           in: ByteSlice(retained()).slice(body), header, cluster: cluster),
         let message = header.message(entries: entries)
       else { return false }
-      if kind == .learn { limitFetch(of: group) }
+      if kind == .learn {
+        peerDirectory.noteTransfer(from: peer, now: now)
+        member(group)?.fetcher.noteAnswer(header, from: peer, now: now)
+        limitFetch(of: group)
+      }
       deliver(message, header, from: sender)
     default:
       guard let message = header.message() else { return false }
@@ -89,7 +104,7 @@ extension ReplicaHost {
   }
 
   /// Gives a group's catch-up the memory that those of the other groups leave.
-  private func limitFetch(of group: Int) {
+  func limitFetch(of group: Int) {
     var left = Knobs.current.fetchedBytesMax
     for other in held where other != group { left -= member(other)?.core.fetchedBytes ?? 0 }
     member(group)?.core.fetchedBytesMax = left
@@ -97,6 +112,11 @@ extension ReplicaHost {
 
   private func deliver(_ message: Message, _ header: WireHeader, from sender: Sender) {
     let group = Int(header.group)
+    if foundingWait != nil {
+      // A leader shows that the cluster exists, although its release may send no introduction.
+      guard header.kind == .heartbeat || header.kind == .accept else { return }
+      endFoundingWait()
+    }
     guard let replica = member(group) ?? join(group, header) else { return }
     if mayCount(sender, replica) || isInquiry(header, of: sender.node, replica) {
       replica.received(message, from: sender.node, incarnation: sender.incarnation)
@@ -126,12 +146,17 @@ extension ReplicaHost {
       incarnation: sender.incarnation)
   }
 
-  private func receivedRequest(_ body: ByteSlice, from peer: NodeID, _ group: Int) -> Bool {
+  /// - Parameter deadline: When its sender gives up, in milliseconds of this node's clock; 0 for never.
+  private func receivedRequest(_ body: ByteSlice, deadline: UInt64, from peer: NodeID, _ group: Int)
+    -> Bool
+  {
     guard let request = RequestHeader(body.span), Int(request.size) == body.byteCount,
       request.origin == peer.rawValue
     else { return false }
     busy.insert(group)
-    if member(group)?.lead(body, frame: nil) != true {
+    // If the sender still waits, as after a long command, the redirect makes it resend the request.
+    let isLate = deadline != 0 && now / 1_000_000 > deadline
+    if isLate || member(group)?.lead(body, frame: nil) != true {
       complete(.notLeader(leader: knownLeader(of: group)), to: peer, group: group)
     }
     return true

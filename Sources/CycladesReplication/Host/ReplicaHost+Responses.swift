@@ -5,6 +5,10 @@ import CycladesTransport
 // node submitted it, to that node's `RequestForwarder`, which completes the callers.
 
 extension ReplicaHost {
+  /// An app's backup is read by queries, whose replies of these sizes are bulk. A larger reply stays on
+  /// the link, where the watchdog keeps its query from timing out.
+  private static let backupPartSizes = 128 << 10...1 << 20
+
   func complete(_ response: Response, to origin: NodeID, group: Int) {
     if origin == node {
       complete(local: response, group)
@@ -26,6 +30,9 @@ extension ReplicaHost {
       let bytes = fitting(replies)
       var header = replyHeader(.readReplies, group, bytes.count)
       header.token = id
+      if app != nil, Self.backupPartSizes.contains(bytes.count) {
+        return peerDirectory.send(&header, bytes.rawSpan, to: origin, on: .transfers)
+      }
       send(&header, bytes.rawSpan, to: origin)
     case .notLeader(let leader):
       var header = replyHeader(.notLeader, group, 0)

@@ -69,7 +69,9 @@ extension ReplicaHost {
     if let header = try? WireHeader(verifyingHeaderOf: frame.span, cluster: cluster),
       header.kind == .pulse
     {
-      return receivedHeartbeat(header, from: peer)
+      guard (try? WireHeader(verifying: frame.span, cluster: cluster)) != nil else { return }
+      let body = frame.span.extracting(droppingFirst: WireHeader.byteCount)
+      return receivedHeartbeat(header, body, from: peer)
     }
     // A corrupt frame was corrupted in transit, and is dropped like a lost one.
     _ = received(frame.span, from: peer) { frame }

@@ -23,7 +23,7 @@ extension ReplicaHost {
 
   var watchdogConfiguration: Watchdog.Configuration {
     var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
-    heartbeat.flags = Frames.fromWatchdog
+    heartbeat.flags = Frames.fromWatchdog | Frames.answersPings
     heartbeat.extra = incarnation
     heartbeat.count = bootID.number
     return Watchdog.Configuration(

@@ -42,6 +42,24 @@ extension ReplicaHost {
     }.map(\.id)
   }
 
+  /// By member, the bytes that it lacks in the groups that this host leads. One that keeps up lacks none,
+  /// however much is in flight.
+  package var lagBytes: [NodeID: Int] {
+    var lags: [NodeID: Int] = [:]
+    for group in held {
+      guard let core = member(group)?.core else { continue }
+      for (peer, match) in core.laggingMembers where match < core.commit {
+        let index = storage.index[group]
+        let snapshotBytes = match < index.base ? snapshots.byteCount(of: group) : 0
+        lags[peer, default: 0] += snapshotBytes + index.byteCount(after: match)
+      }
+    }
+    return lags
+  }
+
+  /// The frames of snapshots that have arrived more than once.
+  package var duplicateFrames: Int { Int(snapshots.counters.duplicateFrames) }
+
   var connected: [NodeID] { peerDirectory.ids.filter(peerDirectory.isConnected) }
 
   /// All peers as this node sees them, in order of their ids.

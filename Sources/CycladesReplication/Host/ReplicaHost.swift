@@ -2,7 +2,7 @@ package import CycladesPaxos
 public import CycladesTransport
 public import Logging
 
-/// Hosts a node's replicas of many groups on one reactor, with one log and one connection per peer.
+/// Hosts a node's replicas of many groups on one reactor, with one log and one link per peer.
 ///
 /// Any node accepts commands for any group. The commands that a group gets in one event loop
 /// iteration are forwarded to its leader as one request. Replicas deduplicate requests, so a
@@ -56,6 +56,10 @@ public final class ReplicaHost {
   package var noticeHandler: (marker: UInt8, handle: ([UInt8], NodeID) -> Void)?
   var forwarders: [RequestForwarder] = []
   private(set) var peerDirectory: PeerDirectory!
+  var identity: ClusterIdentity!
+  /// Set while this founder may not vote yet.
+  var foundingWait: FoundingWait?
+  var progressAtStart: UInt64 = 0
   var clock: ClusterClock
   var batching = AdaptiveBatching()
   /// By group: the node to send requests to when this node has no replica, or when the leader that
@@ -152,7 +156,8 @@ public final class ReplicaHost {
     storage = try Log(
       recovered, folder: folder, reactor: reactor, segmentBytes: configuration.limits.segmentBytes,
       hostCount: configuration.share.count, owner: self)
-    peerDirectory = PeerDirectory(timing: configuration.effectiveTiming, host: self)
+    peerDirectory = PeerDirectory(
+      timing: configuration.effectiveTiming, ownAddress: configuration.peers[node], host: self)
     forwarders = groups.indices.map {
       RequestForwarder(
         group: $0, node: configuration.node, limits: configuration.limits, host: self)
@@ -204,6 +209,7 @@ public final class ReplicaHost {
         ])
     }
     noteRecovery(recovered.counts)
+    openIdentity()
     if let shared = configuration.bootID {
       bootID = shared
     } else {
@@ -279,6 +285,7 @@ public final class ReplicaHost {
     for peer in configuration.peers.keys.sorted() { setPeer(peer, configuration.peers[peer]!) }
     reactor.addTurnObserver(self)
     for index in replicas.indices { startReplica(index) }
+    if identity.hasLostFolder, !identity.own.hasVoted { joinRunningCluster() }
     tick()
   }
 
@@ -485,6 +492,34 @@ extension ReplicaHost: GroupHost {
 
   func send(_ frame: Bytes, to peer: NodeID) { output(to: peer)?.send(ByteSlice(frame)) }
 
+  func transfer(_ frame: Bytes, to peer: NodeID) {
+    peerDirectory.transfer(ByteSlice(frame), to: peer)
+  }
+
+  func isTransferOverdue(from peer: NodeID, askedAt: UInt64, quietMax: UInt64) -> Bool {
+    if configuration.plantedBug == .repeatsPulls { return now >= askedAt + quietMax }
+    return peerDirectory.isTransferOverdue(
+      from: peer, askedAt: askedAt, quietMax: quietMax, now: now)
+  }
+
+  func fetchCredit(of group: Int) -> Int {
+    held.reduce(2 * Knobs.current.fetchedBytesMax) {
+      max(0, $0 - ($1 == group ? 0 : replicas[$1]?.fetcher.reservedBytes ?? 0))
+    }
+  }
+
+  func hasProvider(_ provider: EntryProvider, of group: Int) -> Bool {
+    !isStopping && member(group)?.provider === provider
+  }
+
+  func scheduleReplay(_ group: Int) {
+    reactor.schedule(after: .zero) { [self] in
+      if isStopping { return }
+      limitFetch(of: group)
+      member(group)?.replayFetched()
+    }
+  }
+
   func send(entry frame: ByteSlice, to peer: NodeID, isUrgent: Bool) {
     guard let link = peerDirectory.link(to: peer) else { return }
     if isUrgent { link.output?.send(entry: frame) } else { link.sendSoon(entry: frame) }
@@ -494,7 +529,13 @@ extension ReplicaHost: GroupHost {
     output(to: peer)?.send(&header, body)
   }
 
-  func offerSnapshot(_ group: Int, to peer: NodeID) { snapshots.offer(group, to: peer) }
+  func offerSnapshot(_ group: Int, to peer: NodeID) {
+    snapshots.offerRecent(group, to: peer, now: now)
+  }
+
+  func offerSnapshot(_ group: Int, to peer: NodeID, insteadOfLogFrom slot: Slot) -> Bool {
+    snapshots.offer(group, to: peer, insteadOfLogFrom: slot, now: now)
+  }
 
   func offerSnapshot(_ group: Int, to peer: NodeID, covering slot: Slot) -> Bool {
     snapshots.offer(group, to: peer, covering: slot, now: now)
@@ -504,7 +545,7 @@ extension ReplicaHost: GroupHost {
     app?.offerFirstSnapshot(group, through: slot, to: peer)
   }
 
-  func isReceivingSnapshot(_ group: Int) -> Bool { snapshots.isReceiving(group, now: now) }
+  func isReceivingSnapshot(_ group: Int) -> Bool { snapshots.isReceiving(group) }
 
   func copied(_ byteCount: Int) { counters.copiedBytes += UInt64(byteCount) }
 
@@ -589,6 +630,7 @@ extension ReplicaHost: ForwarderHost {
 
 extension ReplicaHost: SnapshotsHost {
   func replica(_ group: Int) -> Group? { member(group) }
+  func isReachable(_ peer: NodeID) -> Bool { peerDirectory.canServeRequests(peer) }
   func takeTurnToEncode(_ replica: Group) -> Bool { app?.encodings.takeTurn(replica) ?? true }
   func makeMachine(_ group: Int) -> any StateMachine { newMachine(UInt32(group)) }
 }

@@ -41,6 +41,8 @@ final class Snapshots: SnapshotWriterOwner {
     var written: UInt64 = 0
     var installed: UInt64 = 0
     var failed: UInt64 = 0
+    /// The frames that have arrived more than once.
+    var duplicateFrames: UInt64 = 0
   }
 
   private unowned let host: any SnapshotsHost
@@ -52,7 +54,9 @@ final class Snapshots: SnapshotWriterOwner {
   }
   /// Superseded snapshots, kept until the peers that are pulling them have finished.
   private var retiring: [StoredSnapshot] = []
-  private var pulledAt: [SnapshotID: UInt64] = [:]
+  /// Until when each snapshot is kept for a peer that is pulling it.
+  private var pulledUntil: [SnapshotID: UInt64] = [:]
+  private var refreshes = SnapshotRefreshes()
   private var writer: SnapshotWriter?
   /// Whether the last snapshot that was begun is of an app's large state.
   private var isStateLarge = false
@@ -84,7 +88,12 @@ final class Snapshots: SnapshotWriterOwner {
   private static let urgentRetryInterval: UInt64 = 20_000_000
   /// How soon to check whether re-logged entries are durable, so that the next segment can go.
   private static let relogInterval: UInt64 = 100_000_000
+  /// The memory for the frames that all receivers have requested.
+  private static let bytesAheadMax = 8 << 20
+  /// How long a snapshot is kept after its last frame was pulled, or while the disk is short of space.
   private static let pullTimeout: UInt64 = 5_000_000_000
+  /// A shorter log is replayed, whatever the size of the state.
+  private static let replacedLogBytesMin = 1 << 20
   private static let garbageBytesMin = 1 << 20
   private static let measureInterval: UInt64 = 1_000_000_000
 
@@ -130,8 +139,11 @@ final class Snapshots: SnapshotWriterOwner {
   /// Bytes in all snapshots.
   private(set) var byteCount: Int
 
+  func byteCount(of group: Int) -> Int { stored[group]?.byteCount ?? 0 }
+
   func stop() {
     writer?.cancel()
+    provider.stop()
     for receiver in receivers.values { receiver.cancel() }
     receivers.removeAll()
     for loader in loaders.values { loader.cancel() }
@@ -141,11 +153,12 @@ final class Snapshots: SnapshotWriterOwner {
   func tick(_ now: UInt64) {
     updateDiskSpace(now)
     compact(now)
-    for receiver in receivers.values { receiver.tick(now) }
-    if pulledAt.isEmpty && retiring.isEmpty { return }
-    pulledAt = pulledAt.filter { now - $0.value <= Self.pullTimeout }
-    for old in retiring where pulledAt[old.id] == nil { remove(old) }
-    retiring.removeAll { pulledAt[$0.id] == nil }
+    if !receivers.isEmpty { tickReceivers(now) }
+    if pulledUntil.isEmpty && retiring.isEmpty { return }
+    pulledUntil = pulledUntil.filter { now <= $0.value }
+    if space.isShort { pulledUntil = pulledUntil.mapValues { min($0, now + Self.pullTimeout) } }
+    for old in retiring where pulledUntil[old.id] == nil { remove(old) }
+    retiring.removeAll { pulledUntil[$0.id] == nil }
   }
 
   private func remove(_ snapshot: StoredSnapshot) {
@@ -162,7 +175,7 @@ final class Snapshots: SnapshotWriterOwner {
     let group = Int(snapshot.id.group)
     if let old = stored[group] {
       precondition(old.slot < snapshot.slot, "an older snapshot must not replace a newer one")
-      if pulledAt[old.id] != nil { retiring.append(old) } else { remove(old) }
+      if pulledUntil[old.id] != nil { retiring.append(old) } else { remove(old) }
     }
     stored[group] = snapshot
   }
@@ -356,6 +369,54 @@ final class Snapshots: SnapshotWriterOwner {
     return true
   }
 
+  /// Like `offer`, but first writes a new snapshot if the peer would need much of the log as well.
+  func offerRecent(_ group: Int, to peer: NodeID, now: UInt64) {
+    if let snapshot = stored[group], pulledUntil[snapshot.id] == nil,
+      refresh(group, for: peer, insteadOf: cost(of: snapshot), now: now)
+    {
+      return
+    }
+    offer(group, to: peer)
+  }
+
+  /// Offers a snapshot if that is much smaller than the log from `slot` on; false if not.
+  func offer(_ group: Int, to peer: NodeID, insteadOfLogFrom slot: Slot, now: UInt64) -> Bool {
+    guard let stateBytes = host.replica(group)?.machine.snapshotByteCount else { return false }
+    let logBytes = host.log.index[group].byteCount(after: max(1, slot) - 1)
+    guard logBytes > 2 * stateBytes + Self.replacedLogBytesMin else { return false }
+    let usable = stored[group].flatMap { $0.slot >= slot && host.mayShare($0) ? $0 : nil }
+    let storedCost = usable.map(cost) ?? .max
+    if refresh(group, for: peer, insteadOf: min(logBytes, storedCost), now: now) { return true }
+    guard storedCost < logBytes / 2 else { return false }
+    offer(group, to: peer)
+    return true
+  }
+
+  /// The bytes of a snapshot and of the log after it.
+  private func cost(of snapshot: StoredSnapshot) -> Int {
+    snapshot.byteCount + host.log.index[Int(snapshot.id.group)].byteCount(after: snapshot.slot)
+  }
+
+  /// Has a peer wait for a new snapshot if that pays; false if it does not, or none can be written.
+  private func refresh(_ group: Int, for peer: NodeID, insteadOf oldBytes: Int, now: UInt64) -> Bool
+  {
+    guard let replica = host.replica(group), replica.app?.isLarge() != true,
+      !replica.isStateSuspect,
+      let newBytes = replica.machine.snapshotByteCount ?? stored[group]?.byteCount,
+      SnapshotRefreshes.pays(newBytes: newBytes, insteadOf: oldBytes)
+    else { return false }
+    if writer?.id.group != UInt32(group) {
+      guard !space.isShort, !isExporting(group), now >= writeAgainAt else { return false }
+      switch refreshes.verdict(for: group, isWriterBusy: writer != nil, now: now) {
+      case .write: write(group, now)
+      case .wait: return true
+      case .skip: return false
+      }
+    }
+    if writer != nil { waiting.insert(peer) }
+    return writer != nil
+  }
+
   private func serve(_ header: WireHeader, to peer: NodeID) {
     let id = SnapshotID(header)
     if id.isAny { return serveOutvoted(peer, Int(id.group), from: id.slot) }
@@ -363,7 +424,9 @@ final class Snapshots: SnapshotWriterOwner {
       let snapshot
     else { return offer(Int(id.group), to: peer) }
     guard header.token < UInt64(snapshot.frameCount), host.mayShare(snapshot) else { return }
-    pulledAt[id] = host.reactor.now.nanoseconds
+    let isLast = header.token + 1 == UInt64(snapshot.frameCount)
+    pulledUntil[id] =
+      host.reactor.now.nanoseconds + (isLast ? Self.pullTimeout : SnapshotReceiver.abortTimeout)
     provider.provide(Int(header.token), of: snapshot, to: peer)
   }
 
@@ -377,7 +440,25 @@ final class Snapshots: SnapshotWriterOwner {
   // MARK: Receiving
 
   /// Whether a snapshot of the group is arriving.
-  func isReceiving(_ group: Int, now: UInt64) -> Bool { receivers[group]?.isStalled(now) == false }
+  func isReceiving(_ group: Int) -> Bool { receivers[group]?.isStalled == false }
+
+  private func tickReceivers(_ now: UInt64) {
+    for (group, receiver) in receivers.sorted(by: { $0.key < $1.key }) {
+      // The replica may have caught up from another peer's log.
+      if receiver.isStalled, !wants(receiver.id) {
+        receivers.removeValue(forKey: group)?.cancel()
+        continue
+      }
+      receiver.bytesAheadMax = Self.bytesAheadMax / max(1, receivers.count)
+      receiver.tick(now)
+    }
+  }
+
+  private func wants(_ id: SnapshotID) -> Bool {
+    guard let replica = host.replica(Int(id.group)), !replica.isUnloaded else { return false }
+    return replica.core.canInstall(through: id.slot)
+      || replica.rebuild?.takesSnapshot(of: id.slot) == true
+  }
 
   /// Handles a snapshot frame: an offer, a pull or a part.
   func received(_ header: WireHeader, _ frame: Bytes, from peer: NodeID) {
@@ -387,7 +468,9 @@ final class Snapshots: SnapshotWriterOwner {
     case .snapshotOffer: consider(header, from: peer, now)
     case .snapshotPull: serve(header, to: peer)
     default:
-      receivers[group]?.received(header, frame)
+      if receivers[group]?.received(header, frame, now: now) == false {
+        counters.duplicateFrames += 1
+      }
       buildSoon()
     }
   }
@@ -411,20 +494,18 @@ final class Snapshots: SnapshotWriterOwner {
 
   private func consider(_ offer: WireHeader, from peer: NodeID, _ now: UInt64) {
     let group = Int(offer.group)
-    guard let replica = host.replica(group), offer.count >= 2, !replica.isUnloaded,
-      replica.core.canInstall(through: offer.slot)
-        || replica.rebuild?.takesSnapshot(of: offer.slot) == true
-    else { return }
+    guard let replica = host.replica(group), offer.count >= 2, wants(SnapshotID(offer)) else {
+      return
+    }
     if let receiver = receivers[group] {
-      // The source may offer a newer snapshot, but keeps the first while it is being pulled.
-      guard receiver.source == peer, receiver.id != SnapshotID(offer), receiver.isStalled(now)
-      else { return }
+      guard receiver.id != SnapshotID(offer), receiver.givesWay(to: peer, now: now) else { return }
       receiver.cancel()
       receivers[group] = nil
     }
-    guard receivers.count < Self.receiversMax, now >= receiveAgainAt || !space.isFull else {
-      return
-    }
+    // Transfers that wait for a dead source must not hold up all others.
+    guard receivers.values.count(where: { !$0.isStalled }) < Self.receiversMax,
+      receivers.count < 2 * Self.receiversMax, now >= receiveAgainAt || !space.isFull
+    else { return }
     let machine = replica.unloadsForSnapshot ? nil : host.makeMachine(group)
     do {
       receivers[group] = try SnapshotReceiver(

@@ -23,6 +23,8 @@ struct Identity: Equatable {
   var isCopy = false
   /// The cluster's ID, see `ReplicaHost.keep(origin:)`; `nil` until it is known.
   var origin: UInt64?
+  /// The cluster's identity before that. Release 0.4.0 drops it.
+  var founderFolders = FounderFolders()
   /// Nodes that were declared lost in the recovery from a quorum loss, and are refused forever.
   var declaredLost: Set<NodeID> = []
   /// Takes the place of `declaredLost` for an app, whose new nodes may reuse the lost IDs.
@@ -57,6 +59,7 @@ struct Identity: Equatable {
     if let architecture { lines.append("architecture \(architecture.rawValue)") }
     if source != .initialState { lines.append("source \(source.rawValue)") }
     if let origin { lines.append("origin \(origin)") }
+    if !founderFolders.entries.isEmpty { lines.append("founder-folders \(founderFolders.text)") }
     if bootNumber > 0 { lines.append("life \(bootNumber)") }
     for peer in peers.keys.sorted() { lines.append("peer \(peer.rawValue) \(peers[peer]!)") }
     for peer in bootRecords.keys.sorted() {
@@ -128,6 +131,8 @@ struct Identity: Equatable {
     initialState = strings["initial-state"].flatMap { UInt64($0) } ?? 0
     source = FoundingSource(rawValue: strings["source"].flatMap { UInt64($0) } ?? 0)
     origin = strings["origin"].flatMap { UInt64($0) }
+    guard let record = FounderFolders(text: strings["founder-folders"] ?? "") else { return nil }
+    founderFolders = record
     bootNumber = strings["life"].flatMap { UInt32($0) } ?? 0
     isCopy = strings["refused"] != nil
     founders = strings["founders"]?.split(separator: " ").compactMap { UInt32($0) }.map {

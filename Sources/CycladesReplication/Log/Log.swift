@@ -490,6 +490,12 @@ extension Log {
     storeSuperblock {}
   }
 
+  func remember(_ founders: FounderFolders) {
+    if isStopping || failed { return }
+    folder.superblock.content.identity.founderFolders = founders
+    storeSuperblock {}
+  }
+
   func remember(_ epochs: NodeEpochs) {
     if isStopping || failed { return }
     folder.superblock.content.identity.epochs = epochs

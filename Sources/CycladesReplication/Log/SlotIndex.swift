@@ -39,6 +39,17 @@ struct SlotIndex {
     locations.indices.filter { locations[$0].byteCount == 0 }.map { base + 1 + Slot($0) }
   }
 
+  /// The size of the records after a slot. Of more than 4,096 it is estimated from a sample.
+  func byteCount(after slot: Slot) -> Int {
+    guard slot < last else { return 0 }
+    let first = Int(max(slot, base) - base)
+    let step = (locations.count - first) / 4096 + 1
+    return step
+      * stride(from: first, to: locations.count, by: step).reduce(0) {
+        $0 + Int(locations[$1].byteCount)
+      }
+  }
+
   /// Appends or replaces the record of a slot, unless a snapshot covers it. False if earlier slots
   /// are missing.
   mutating func enter(_ location: LogLocation, slot: Slot) -> Bool {

@@ -1,4 +1,4 @@
-/// The reason to refuse a peer's boot ID. The raw values are sent in the refusing hello.
+/// The reason to refuse a peer's boot ID or data folder. The raw values are sent in the refusing hello.
 enum BootConflict: UInt32 {
   /// The previous process seems to be alive. Not reported to the peer, because it is temporary.
   case overlapping = 0
@@ -8,4 +8,6 @@ enum BootConflict: UInt32 {
   case rolledBack = 2
   /// The node was declared lost in the recovery from a quorum loss.
   case declaredLost = 3
+  /// The node has voted in a cluster of another identity.
+  case otherCluster = 4
 }

@@ -16,6 +16,22 @@ enum Frames {
   static let isSlowHeartbeat: UInt16 = 4
   // `DiskFault` has the next flags of a heartbeat. They are about reactor `extra` of the sender's
   // `count`, which are both 0 up to release 0.3.0.
+  /// On a heartbeat: its sender answers pings, which tell its clock better.
+  static let answersPings: UInt16 = 32
+  // The next flags make a `pulse` a frame about its own connection. Only a peer that has sent a pong
+  // gets them, which release 0.4.0 does not.
+  /// Asks for a pong.
+  static let ping: UInt16 = 64
+  /// Follows a listener's hello, and answers each ping. `time` is the sender's wall clock, and `chain`
+  /// its monotonic one, both in milliseconds.
+  static let pong: UInt16 = 128
+  /// A first frame that asks to be connected to node `slot`; see `PeerRelay`. `extra` and `count` are the
+  /// sender's incarnation and boot number.
+  static let asksForRelay: UInt16 = 256
+  /// The connection is the sender's `BulkLane` for transfers.
+  static let opensTransfers: UInt16 = 512
+  /// Flag of a `learn` that another follows, within the credit in the `count` of its `fetch`.
+  static let hasSuccessor: UInt16 = 1
 
   /// The kind of a `reply` frame, stored in its flags.
   enum ReplyKind: UInt16 {

@@ -1,4 +1,5 @@
 package import CycladesTransport
+package import Logging
 
 /// Resolves `HOST:PORT` strings for a reactor without blocking it, and again as results age.
 ///
@@ -47,6 +48,27 @@ package final class NameResolver {
   /// Resolves a name on a thread of its own, picking the address that a node would listen on.
   package static func resolve(_ name: String) async -> Resolution {
     await withCheckedContinuation { caller in lookUp(name) { caller.resume(returning: $0) } }
+  }
+
+  /// How long a node waits for its own name. Kubernetes may publish a new pod's late, and then caches
+  /// the failure for 30 seconds.
+  @TaskLocal package static var ownNameTimeout = Duration.seconds(40)
+
+  /// Resolves this node's own name, and retries while it is unknown, unless the task is cancelled.
+  package static func resolve(own name: String, logger: Logger) async -> Resolution {
+    let deadline = ContinuousClock.now + ownNameTimeout
+    var isFirst = true
+    while true {
+      let resolution = await resolve(name)
+      guard case .failure(let error) = resolution, error.code == .addressUnresolved, .now < deadline
+      else { return resolution }
+      if exchange(&isFirst, with: false) {
+        logger.notice(
+          "waiting for this node's own name to resolve",
+          metadata: ["address": "\(name)", "at.most": "\(ownNameTimeout)"])
+      }
+      guard (try? await Task.sleep(for: .milliseconds(500))) != nil else { return resolution }
+    }
   }
 
   private static func lookUp(

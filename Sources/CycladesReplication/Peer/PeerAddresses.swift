@@ -11,6 +11,16 @@ struct PeerAddresses {
   var advertised: SocketAddress?
   /// Where other nodes last saw the peer.
   var reported: SocketAddress?
+  /// The host name by which the peer knows itself. A hello has only its IP address.
+  var advertisedName: String?
+
+  /// One of these addresses, with the name that the peer's certificate must have.
+  func named(_ address: SocketAddress) -> SocketAddress {
+    if let configured, configured == address { return configured }
+    var named = address
+    named.hostName = configured?.hostName ?? reported?.hostName ?? advertisedName
+    return named
+  }
 
   /// The address to try after `address`, skipping this node's own.
   func next(after address: SocketAddress, own: SocketAddress?) -> SocketAddress {

@@ -34,15 +34,21 @@ final class PeerDirectory {
   /// Peers that have timed out since they were last heard.
   private var silent: Set<NodeID> = []
   private var missing = MissingPeers()
+  private var transfers: TransferProgress
+  private let ownAddress: SocketAddress?
   private var heartbeatAt: UInt64 = 0
   private(set) var heartbeatCount: UInt64 = 0
   /// The peers whose last heartbeat from this host was a slow one.
   var slowPeers: Set<NodeID> = []
 
-  init(timing: Timing, host: any PeerHost) {
+  /// - Parameter ownAddress: The address at which peers reach this node.
+  init(timing: Timing, ownAddress: SocketAddress?, host: any PeerHost) {
     self.host = host
+    self.ownAddress = ownAddress
     listener = PeerListener(host: host)
     presence = Presence(timing)
+    transfers = TransferProgress(timeout: timing.electionTimeout)
+    listener.directory = self
   }
 
   // MARK: Connections
@@ -68,14 +74,29 @@ final class PeerDirectory {
   func connect(to peer: NodeID, at address: SocketAddress) {
     if links[peer]?.address == address { return }
     links[peer]?.stop(flush: false)
-    let link = PeerLink(peer, address, PeerFrames.mode, host: host)
+    let link = PeerLink(peer, address, ownAddress: ownAddress, host: host) { [unowned self] in
+      self[addressesOf: peer]
+    }
     links[peer] = link
     link.dial()
   }
 
-  /// Closes a peer's inbound connections without reading what is left.
+  /// Has every link ping its peer, and replace a connection that is dead.
+  func checkLinks(isStalled: (NodeID) -> Bool) {
+    for peer in ids {
+      let evidence = PeerLink.Evidence(
+        isSilent: silent.contains(peer), isStalled: isStalled(peer),
+        isDistant: slowPeers.contains(peer))
+      links[peer]?.check(evidence) { ids.compactMap { $0 == peer ? nil : links[$0]?.asRelay } }
+    }
+  }
+
+  /// The connected peers that are reached through another node.
+  var relayed: [NodeID] { ids.filter { isConnected($0) && links[$0]?.relay != nil } }
+
   func serve(_ clients: ClientGateway) { listener.clients = clients }
 
+  /// Closes a peer's inbound connections without reading what is left.
   func dropInbound(from peer: NodeID) { listener.drop([peer]) }
 
   /// Closes the connections in both directions, so that the peer is validated again.
@@ -97,6 +118,7 @@ final class PeerDirectory {
       links[peer].take()?.stop(flush: false)
       details[peer] = nil
       handshakes.forget(peer)
+      transfers.forget(peer)
       setOrigin(nil, of: peer, isForeign: false)
       silent.remove(peer)
       slowPeers.remove(peer)
@@ -118,6 +140,34 @@ final class PeerDirectory {
   }
 
   var connected: [NodeID] { ids.filter { isConnected($0) && !silent.contains($0) } }
+
+  // MARK: Bulk traffic
+
+  /// Sends a sealed frame of a snapshot or of missed entries.
+  func transfer(_ frame: ByteSlice, to peer: NodeID) {
+    guard let link = links[peer] else { return }
+    if let lane = link.lane(.transfers) { lane.send(frame) } else { link.output?.send(frame) }
+  }
+
+  func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID, on kind: BulkLane.Kind) {
+    guard let link = links[peer] else { return }
+    if let lane = link.lane(kind) {
+      lane.send(&header, body)
+    } else {
+      link.output?.send(&header, body)
+    }
+  }
+
+  func noteTransfer(from peer: NodeID, now: UInt64) { transfers.noteFrame(from: peer, now: now) }
+
+  /// See `TransferProgress.isOverdue`.
+  func isTransferOverdue(from peer: NodeID, askedAt: UInt64, quietMax: UInt64, now: UInt64) -> Bool
+  {
+    let listener = listener
+    return transfers.isOverdue(askedAt: askedAt, from: peer, quietMax: quietMax, now: now) {
+      listener.partialTransferBytes(from: peer)
+    }
+  }
 
   // MARK: Addresses and handshakes
 

@@ -8,6 +8,10 @@ protocol PeerHost: AnyObject {
   var logger: Logger { get }
   var node: NodeID { get }
   var cluster: UInt64 { get }
+  /// This node's process, as its hellos name it.
+  var process: PeerIdentity { get }
+  /// How long a connection may leave a ping unanswered: two election timeouts.
+  var silenceMax: Duration { get }
   /// Whether this node sends bundles and announces that it reads them.
   var usesBundles: Bool { get }
   /// How many entries were decided in groups while this node led them.
@@ -15,14 +19,14 @@ protocol PeerHost: AnyObject {
   /// Sends this node's hello, the first frame in each direction of a connection. To a refused peer
   /// it carries the reason.
   func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?)
+  /// Sends a hello that the peer answers without recording anything.
+  func sendProbe(on connection: ConnectionID)
   /// Validates a peer's hello: returns its identity, or the reason to refuse it.
   func acceptHello(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal>
   /// The process that a connection's first frame names, if that frame is from a watchdog.
   func acceptWatchdog(_ frame: Bytes) -> PeerIdentity?
-  /// The address to try next for a peer that is unreachable at `address`.
-  func nextAddress(of peer: NodeID, after address: SocketAddress) -> SocketAddress
-  /// Whether the peer's last handshake had this data folder and boot number.
-  func isCurrent(_ peer: PeerIdentity) -> Bool
+  /// Takes a peer's wall clock, which it has read between `sentAt` and now.
+  func heard(clock wall: UInt64, from peer: NodeID, since sentAt: Instant)
   func opened(_ peer: NodeID)
   func lost(_ peer: NodeID)
   /// The peer was up and its machine now refuses connections, so its process has exited.
@@ -33,6 +37,34 @@ protocol PeerHost: AnyObject {
   ///
   /// - Parameter retained: The same frame as an object, which is made only if it is needed.
   func received(_ frame: RawSpan, from peer: NodeID, retained: () -> Bytes) -> Bool
+}
+
+extension PeerHost {
+  /// Dials a peer's address, or a relay. In that case the first frame must be `askForRelay`.
+  func connect(to address: SocketAddress, via relay: Relay?, endpoint: any Endpoint) -> ConnectionID
+  {
+    reactor.connect(
+      to: relay?.address ?? address, mode: PeerFrames.mode, timeout: PeerFrames.helloTimeout,
+      endpoint: endpoint)
+  }
+
+  func askForRelay(to peer: NodeID, on connection: ConnectionID) {
+    send(control: Frames.asksForRelay, on: connection) {
+      $0.slot = UInt64(peer.rawValue)
+      $0.extra = process.incarnation
+      $0.count = process.bootNumber
+    }
+  }
+
+  /// Sends a frame that concerns only its connection; see `Frames`.
+  func send(
+    control flag: UInt16, on connection: ConnectionID, _ fill: (inout WireHeader) -> Void = { _ in }
+  ) {
+    var header = WireHeader(kind: .pulse, cluster: cluster, group: 0, sender: node)
+    header.flags = flag
+    fill(&header)
+    reactor.send(connection, &header, RawSpan())
+  }
 }
 
 /// The peer on a connection: its node ID, and the data folder in its hello.

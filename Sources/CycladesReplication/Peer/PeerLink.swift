@@ -3,7 +3,8 @@ import CycladesTransport
 import Logging
 
 /// The outbound connection to one peer. It dials, performs the handshake, and reconnects with
-/// exponential backoff.
+/// exponential backoff. A connection that falls silent is replaced once a new one is known to work, if
+/// need be through a relay.
 ///
 /// Each direction between two nodes has its own connection, so the nodes need not agree on which of
 /// two connections to keep.
@@ -12,7 +13,16 @@ final class PeerLink: Endpoint {
   /// The address that is currently dialled.
   private(set) var address: SocketAddress
   private unowned let host: any PeerHost
-  private let mode: Mode
+  /// The peer's known addresses.
+  private let addresses: () -> PeerAddresses
+  private let ownAddress: SocketAddress?
+  /// The node that the connection leads through, and the one for the next dial.
+  private(set) var relay: Relay?
+  private var nextRelay: Relay?
+  private var pings: Pings?
+  private let finder: PathFinder
+  private let transfers: BulkLane
+  private let messages: BulkLane
   /// Consecutive connections that reached the wrong reactor of the peer.
   private var mismatches = 0
   private var connection: ConnectionID?
@@ -40,6 +50,8 @@ final class PeerLink: Endpoint {
   private var backlog = (byteCount: 0, since: UInt64(0))
   /// Whether the delay timer runs. Frames delayed after an early flush share the same timer.
   private var isTimed = false
+  /// Whether a working connection is being closed for a direct one. Its lanes follow when they are idle.
+  private var isLeavingRelay = false
 
   /// The delay of a frame, and how often it is extended while entries are decided without this peer.
   private static let wait = Duration.milliseconds(2)
@@ -57,24 +69,47 @@ final class PeerLink: Endpoint {
   /// A peer that is stopping or starting may miss a handshake or two.
   private static let failedHandshakesMax = 2
 
-  init(_ peer: NodeID, _ address: SocketAddress, _ mode: Mode, host: any PeerHost) {
+  /// - Parameter ownAddress: This node's, which is never dialled.
+  init(
+    _ peer: NodeID, _ address: SocketAddress, ownAddress: SocketAddress?, host: any PeerHost,
+    addresses: @escaping () -> PeerAddresses
+  ) {
     self.peer = peer
     self.address = address
-    self.mode = mode
+    self.ownAddress = ownAddress
     self.host = host
+    self.addresses = addresses
+    finder = PathFinder(peer, host: host)
+    transfers = BulkLane(.transfers, to: peer, host: host)
+    messages = BulkLane(.messages, to: peer, host: host)
     lostAt = host.reactor.now
   }
 
   func dial() {
     guard !isStopped, connection == nil else { return }
-    if host.reactor.now - lostAt > PeerLink.searchDelay {
-      let next = host.nextAddress(of: peer, after: address)
+    relay = nextRelay.take()
+    let known = addresses()
+    if relay == nil, host.reactor.now - lostAt > PeerLink.searchDelay {
+      let next = known.next(after: address, own: ownAddress)
       // A refused connection at another address does not show that the peer is dead.
       if next != address { isPresumedAlive = false }
       address = next
     }
-    connection = host.reactor.connect(
-      to: address, mode: mode, timeout: .seconds(2), endpoint: self)
+    if relay != nil { isPresumedAlive = false }
+    address = known.named(address)
+    connection = host.connect(to: address, via: relay, endpoint: self)
+  }
+
+  /// The lane for bulk traffic; `nil` if that has to share this connection.
+  func lane(_ kind: BulkLane.Kind) -> BulkLane? {
+    guard answersPings else { return nil }
+    let lane = kind == .transfers ? transfers : messages
+    return lane.open(at: address, via: relay) ? lane : nil
+  }
+
+  /// The bytes of published messages that wait to be sent.
+  var messageBacklog: Int {
+    answersPings ? messages.backlog : connection.map(host.reactor.queuedBytes) ?? 0
   }
 
   /// Backpressure for gossip: whether there is room for this much more. Other traffic in the queue
@@ -125,12 +160,21 @@ final class PeerLink: Endpoint {
     isStopped = true
     if flush { output?.flush() }
     output = nil
+    finder.cancel()
+    closeLanes(flush: flush)
     if let connection { host.reactor.close(connection, flush: flush) }
+  }
+
+  private func closeLanes(flush: Bool) {
+    transfers.close(flush: flush)
+    messages.close(flush: flush)
   }
 
   func opened(_ connection: ConnectionID) {
     isConnected = true
+    if relay != nil { host.askForRelay(to: peer, on: connection) }
     host.sendHello(connection, refusing: nil)
+    pings = Pings(helloSentAt: host.reactor.now)
     host.reactor.schedule(after: PeerFrames.helloTimeout) { [weak self] in
       guard let self, !isReady, connection == self.connection else { return }
       host.reactor.close(connection, flush: false, reason: .timedOut)
@@ -139,10 +183,14 @@ final class PeerLink: Endpoint {
 
   func received(_ connection: ConnectionID, frame: Bytes) {
     if let output {
-      // After its hello, a peer only announces bundles on a connection that was dialled.
-      let header = try? WireHeader(verifying: frame.span, cluster: host.cluster)
-      if header?.kind == .bundle { output.usesBundles = host.usesBundles }
-      return
+      // After its hello, a listener only announces bundles and answers pings.
+      guard let header = try? WireHeader(verifying: frame.span, cluster: host.cluster) else {
+        return
+      }
+      if header.kind == .bundle { output.usesBundles = host.usesBundles }
+      guard let sentAt = pings?.sentAt, pings?.accept(header) == true else { return }
+      output.noteClock(header.chain, at: host.reactor.clock)
+      return host.heard(clock: header.time, from: peer, since: sentAt)
     }
     switch host.acceptHello(frame) {
     case .success where isStopped: return  // It listens somewhere else now.
@@ -150,6 +198,7 @@ final class PeerLink: Endpoint {
       if mismatches < PeerFrames.mismatchesMax, host.isMismatch(frame) {
         mismatches += 1
         delay = .milliseconds(1)
+        nextRelay = relay
         return host.reactor.close(connection, flush: false)
       }
       mismatches = 0
@@ -159,6 +208,12 @@ final class PeerLink: Endpoint {
       isPresumedAlive = true
       readyAt = host.reactor.now
       refusals = LogRateLimiter()
+      finder.cancel()
+      if let relay {
+        host.logger.warning(
+          "peer is reachable only through another node; check the network between the two",
+          metadata: ["peer": "\(peer)", "relay": "\(relay.node)"])
+      }
       host.opened(peer)
     case .success(let identity):
       refuse(
@@ -181,10 +236,13 @@ final class PeerLink: Endpoint {
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
+    guard connection == self.connection else { return }
     self.connection = nil
     lastClose = (reason, host.reactor.now)
+    pings = nil
     if isReady {
       output = nil
+      if !exchange(&isLeavingRelay, with: false) { closeLanes(flush: false) }
       host.logger.debug("peer disconnected", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
       host.lost(peer)
       if host.reactor.now - readyAt > .seconds(1) {
@@ -203,6 +261,89 @@ final class PeerLink: Endpoint {
     if isStopped { return }
     host.reactor.schedule(after: delay) { [weak self] in self?.dial() }
     delay = min(delay * 2, PeerLink.delayMax)
+  }
+}
+
+// MARK: - Silent and broken links
+
+extension PeerLink {
+  /// What the host knows of a peer apart from its link.
+  struct Evidence {
+    /// Whether its heartbeats have timed out.
+    var isSilent = false
+    /// Whether it is in a long command.
+    var isStalled = false
+    /// Whether it shares no group with this node, so that it is checked less often.
+    var isDistant = false
+  }
+
+  private var answersPings: Bool { isReady && pings?.areAnswered == true }
+
+  /// Whether the peer has answered its last ping, or has not had much time to.
+  private var isAnswering: Bool {
+    guard answersPings, let pings else { return false }
+    return !pings.isPending || host.reactor.now - pings.sentAt < host.silenceMax / 2
+  }
+
+  /// The peer as a relay to others; `nil` if it cannot be one now.
+  var asRelay: Relay? { isAnswering && relay == nil ? Relay(node: peer, address: address) : nil }
+
+  /// Pings the peer now, unless a ping is pending.
+  func ping() {
+    if answersPings, let connection { pings?.send(on: connection, host) }
+  }
+
+  /// Pings the peer, and looks for a better path if it needs one. Call it at every heartbeat.
+  func check(_ evidence: Evidence, relays: () -> [Relay]) {
+    if isStopped { return }
+    let interval = host.silenceMax / 2 * (evidence.isDistant ? 4 : 1)
+    if let sentAt = pings?.sentAt, host.reactor.now - sentAt >= interval { ping() }
+    let isPeerAnswering = isAnswering && !evidence.isStalled
+    transfers.check(isPeerAnswering: isPeerAnswering, linkRelay: relay)
+    messages.check(isPeerAnswering: isPeerAnswering, linkRelay: relay)
+
+    if isReady ? isDead(evidence) : isUnreachable {
+      // A dial that was refused is repeated soon anyway.
+      let isRefused = !isReady && lastClose?.reason == .refused
+      let found = finder.search(at: isRefused ? nil : address, interval: interval, relays: relays)
+      if found != nil || isReady && finder.isRefused { redial(via: found?.relay) }
+    } else if isReady, relay != nil {
+      guard finder.search(at: address, interval: interval * 4, relays: { [] }) != nil else {
+        return
+      }
+      host.logger.notice("peer is reachable directly again", metadata: ["peer": "\(peer)"])
+      isLeavingRelay = true
+      output?.flush()
+      redial(via: nil, flush: true)
+    } else {
+      finder.cancel()
+    }
+  }
+
+  private func isDead(_ evidence: Evidence) -> Bool {
+    guard let connection, let pings, !evidence.isStalled else { return false }
+    if pings.areAnswered { return pings.isOverdue(on: connection, host) }
+    return evidence.isSilent && !host.reactor.isTransferring(connection, within: host.silenceMax)
+  }
+
+  /// Whether dialling has failed for a while. A relay must not hide that the peer rejects this node.
+  private var isUnreachable: Bool {
+    let now = host.reactor.now
+    return now - lostAt > PeerLink.searchDelay && lastClose?.reason.isTLSRejection != true
+      && lastRefusal.map { now - $0.at > PeerFrames.helloTimeout } ?? true
+  }
+
+  private func redial(via relay: Relay?, flush: Bool = false) {
+    finder.cancel()
+    nextRelay = relay
+    delay = PeerLink.probeDelay
+    // The probe has reached the peer at this address, so no other is tried first.
+    lostAt = host.reactor.now
+    guard let connection else { return dial() }
+    guard flush else { return host.reactor.close(connection, flush: false) }
+    // A flushing close takes a round trip or more, which the new connection does not wait for.
+    host.reactor.close(connection, flush: true)
+    closed(connection, .local)
   }
 }
 

@@ -5,18 +5,28 @@ import Logging
 /// Accepts the inbound connections of peers.
 final class PeerListener: Endpoint, FrameViewer {
   private unowned let host: any PeerHost
+  /// The directory that owns this listener.
+  unowned var directory: PeerDirectory!
+  private let relay: PeerRelay
   private var listener: Listener?
   private var peers: [ConnectionID: PeerIdentity?] = [:]
   /// Connections whose peer has since shown another data folder or boot number.
   private var outdated: Set<ConnectionID> = []
+  /// The connections that are lanes for transfers.
+  private var transferLanes: [ConnectionID: NodeID] = [:]
   /// Logs a refusal once, however often the peer retries.
   private var refusals = LogRateLimiter()
   private static let dropDelay = Duration.seconds(2)
+  /// A peer that leaves this many bytes of pongs unread gets no more.
+  private static let unreadBytesMax = 4096
 
   /// Set on a host that serves clients.
   var clients: ClientGateway?
 
-  init(host: any PeerHost) { self.host = host }
+  init(host: any PeerHost) {
+    self.host = host
+    relay = PeerRelay(host: host)
+  }
 
   var address: SocketAddress? { listener?.address }
 
@@ -39,6 +49,11 @@ final class PeerListener: Endpoint, FrameViewer {
   /// Whether an accepted peer has an inbound connection.
   func has(_ peer: NodeID) -> Bool { peers.values.contains { $0?.node == peer } }
 
+  /// The received part of the frames that are arriving on a peer's lanes for transfers.
+  func partialTransferBytes(from peer: NodeID) -> Int {
+    transferLanes.reduce(0) { $0 + ($1.value == peer ? host.reactor.bufferedBytes($1.key) : 0) }
+  }
+
   /// Closes the inbound connections of peers without reading what is left.
   func drop(_ nodes: Set<NodeID>) {
     for connection in connections {
@@ -50,7 +65,8 @@ final class PeerListener: Endpoint, FrameViewer {
   func opened(_ connection: ConnectionID) {
     peers[connection] = .some(nil)
     host.reactor.schedule(after: PeerFrames.helloTimeout) { [weak self] in
-      guard let self, let known = peers[connection], known == nil, clients?.has(connection) != true
+      guard let self, let known = peers[connection], known == nil, clients?.has(connection) != true,
+        !relay.has(connection)
       else { return }
       host.reactor.close(connection, flush: false)
     }
@@ -60,7 +76,10 @@ final class PeerListener: Endpoint, FrameViewer {
     guard let known = peers[connection] else { return }
     let (host, all) = (host, 0..<frame.byteCount)
     guard let peer = known else { return receivedFromNonPeer(connection, host.reactor.share(all)) }
-    guard host.isCurrent(peer) else { return dropSoon(connection) }
+    guard directory.isCurrent(peer) else { return dropSoon(connection) }
+    if frame.byteCount == WireHeader.byteCount, handlesControl(frame, connection, peer.node) {
+      return
+    }
     var retained: Bytes?
     let isValid = host.received(frame, from: peer.node) {
       if retained == nil { retained = host.reactor.share(all) }
@@ -69,15 +88,55 @@ final class PeerListener: Endpoint, FrameViewer {
     if !isValid { host.reactor.close(connection, flush: false, reason: .protocolViolation) }
   }
 
-  /// Handles a handshake, or a client's frame.
+  /// Handles a frame that concerns only its connection; false for any other.
+  private func handlesControl(_ frame: RawSpan, _ connection: ConnectionID, _ peer: NodeID) -> Bool
+  {
+    let header = WireHeader(trusting: frame)
+    guard header.kind == .pulse else { return false }
+    switch header.flags {
+    case Frames.ping: sendPong(on: connection)
+    case Frames.opensTransfers: transferLanes[connection] = peer
+    default: return false
+    }
+    return true
+  }
+
+  private func sendPong(on connection: ConnectionID) {
+    guard host.reactor.queuedBytes(connection) < Self.unreadBytesMax else { return }
+    host.send(control: Frames.pong, on: connection) {
+      $0.time = host.reactor.wallClockMilliseconds
+      $0.chain = host.reactor.clock.nanoseconds / 1_000_000
+    }
+  }
+
+  /// Handles a known peer's request for a relay; false for any other frame.
+  private func handlesRelay(_ frame: Bytes, _ connection: ConnectionID) -> Bool {
+    guard let header = try? WireHeader(verifying: frame.span, cluster: host.cluster),
+      header.kind == .pulse, header.flags == Frames.asksForRelay
+    else { return false }
+    let peer = PeerIdentity(
+      node: header.sender, incarnation: header.extra, bootNumber: header.count)
+    if directory.isCurrent(peer),
+      let target = directory.link(to: NodeID(UInt32(clamping: header.slot)))?.asRelay
+    {
+      relay.open(connection, to: target.address)
+    } else {
+      host.reactor.close(connection, flush: false)
+    }
+    return true
+  }
+
+  /// Handles a handshake, a frame to relay, or a client's frame.
   private func receivedFromNonPeer(_ connection: ConnectionID, _ frame: Bytes) {
+    if relay.has(connection) { return relay.received(connection, frame: frame) }
     if let clients {
       if clients.has(connection) { return clients.received(connection, frame) }
       if clients.accept(connection, frame) { return }
     }
+    if handlesRelay(frame, connection) { return }
     if let peer = host.acceptWatchdog(frame) {
       // The watchdog redials until its host's handshake has been accepted.
-      guard host.isCurrent(peer) else { return host.reactor.close(connection, flush: false) }
+      guard directory.isCurrent(peer) else { return host.reactor.close(connection, flush: false) }
       peers[connection] = peer
       return host.sendHello(connection, refusing: nil)
     }
@@ -85,7 +144,9 @@ final class PeerListener: Endpoint, FrameViewer {
     case .success(let peer):
       peers[connection] = peer
       host.sendHello(connection, refusing: nil)
-      if host.usesBundles { announceBundles(connection) }
+      guard host.usesBundles else { return }
+      announceBundles(connection)
+      sendPong(on: connection)
     case .failure(let refusal):
       if refusal.prober == nil, refusals.shouldLog(refusal.reason, now: host.reactor.now) {
         host.logger.warning(
@@ -118,8 +179,12 @@ final class PeerListener: Endpoint, FrameViewer {
     }
   }
 
+  func drained(_ connection: ConnectionID) { relay.drained(connection) }
+
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     peers[connection] = nil
+    transferLanes[connection] = nil
+    relay.closed(connection, reason)
     outdated.remove(connection)
     clients?.closed(connection)
   }

@@ -13,19 +13,21 @@ final class PeerOutput: BufferedSender {
     /// Entries that wait for the next urgent message.
     var delayed: [ByteSlice] = []
     var delayedBytes = 0
+    var clockOffset: Int64?
   }
 
   private let connection: ConnectionID
   private let reactor: Reactor
   private let cluster: UInt64
   private let node: NodeID
+  /// Messages are dropped beyond this many queued bytes; the protocol resends the important ones.
+  private let queueMax: Int
   private let state = Guarded(State())
 
   private static let delayedBytesMax = 512 << 10
-  /// Messages are dropped beyond this many queued bytes; the protocol resends the important ones.
-  private static let queueMax = 256 << 20
 
-  init(_ connection: ConnectionID, host: any PeerHost) {
+  init(_ connection: ConnectionID, host: any PeerHost, queueMax: Int = 256 << 20) {
+    self.queueMax = queueMax
     self.connection = connection
     reactor = host.reactor
     cluster = host.cluster
@@ -35,6 +37,18 @@ final class PeerOutput: BufferedSender {
   var usesBundles: Bool {
     get { state.value.usesBundles }
     set { state.value.usesBundles = newValue }
+  }
+
+  /// Records that the peer's monotonic clock has reached `milliseconds` by `now`.
+  func noteClock(_ milliseconds: UInt64, at now: Instant) {
+    state.value.clockOffset = Int64(clamping: milliseconds) - Int64(now.nanoseconds / 1_000_000)
+  }
+
+  /// A time of this node, in nanoseconds, as milliseconds of the peer's monotonic clock. It errs on the
+  /// early side, and is 0 if the peer has not told its clock.
+  func peerTime(of time: UInt64) -> UInt64 {
+    guard let offset = state.value.clockOffset else { return 0 }
+    return UInt64(max(1, Int64(time / 1_000_000) &+ offset))
   }
 
   var hasDelayed: Bool { state.value.delayedBytes > 0 }
@@ -113,7 +127,7 @@ final class PeerOutput: BufferedSender {
     return hasRoom
   }
 
-  private var hasRoom: Bool { reactor.queuedBytes(connection) < Self.queueMax }
+  private var hasRoom: Bool { reactor.queuedBytes(connection) < queueMax }
 
   private func endBundle() {
     if state.value.bundle.isEmpty { return }

@@ -269,9 +269,13 @@ final class RequestForwarder {
       guard host.lead(request, group: group) else { return false }
     case .peer(let peer):
       if request.wasSent { host.copied(request.frame.byteCount) }
+      // The request may wait in a socket for longer than its caller does. Its withdrawal has no deadline.
+      let timeout = limits.timeoutNanoseconds
+      let left = timeout - min(timeout, request.timer.sinceSubmitted(now))
       guard
         forward(
-          request.frame, .request, request.count, request.sequence, copy: request.wasSent, to: peer)
+          request.frame, .request, request.count, request.sequence, copy: request.wasSent, to: peer,
+          deadline: request.isWithdrawn ? nil : now + min(left, .max - now))
       else { return false }
     case .nowhere: return false
     }
@@ -290,7 +294,7 @@ final class RequestForwarder {
 
   private func forward(
     _ frame: ByteSlice, _ kind: WireHeader.Kind, _ count: Int, _ token: UInt64, copy: Bool,
-    to peer: NodeID
+    to peer: NodeID, deadline: UInt64? = nil
   ) -> Bool {
     guard let frame = copy ? try? ByteSlice(Bytes(copying: frame.span, in: arena.pool)) : frame
     else { return false }
@@ -303,7 +307,9 @@ final class RequestForwarder {
       header.flags = Frames.acceptsPartialReply
       header.ballot = host.confirmedBallot(of: group)
     }
-    host.output(to: peer)?.send(&header, unsealed: frame)
+    guard let output = host.output(to: peer) else { return true }
+    if let deadline { header.time = output.peerTime(of: deadline) }
+    output.send(&header, unsealed: frame)
     return true
   }
 }

@@ -1,5 +1,6 @@
 import CycladesPaxos
 import CycladesTransport
+internal import DequeModule
 import Glibc
 import Logging
 
@@ -8,7 +9,7 @@ protocol SnapshotProviderHost: AnyObject {
   var cluster: UInt64 { get }
   var reactor: Reactor { get }
   var logger: Logger { get }
-  func send(_ frame: Bytes, to peer: NodeID)
+  func transfer(_ frame: Bytes, to peer: NodeID)
   /// Whether peers may have a snapshot: not if its state may have diverged.
   func mayShare(_ snapshot: StoredSnapshot) -> Bool
 }
@@ -28,13 +29,15 @@ final class SnapshotProvider: FileCompletion {
   }
 
   private unowned let host: any SnapshotProviderHost
-  /// Reads in flight. Requests beyond `readingsMax` are dropped, and the peer repeats them.
   private var readings: [UInt64: Reading] = [:]
+  /// The requests that wait for one of those reads to end. Further ones are dropped, and repeated.
+  private var queue: Deque<(index: Int, snapshot: StoredSnapshot, peer: NodeID)> = []
   private var lastToken: UInt64 = 0
   /// The files that are being repaired.
   private var repairing: Set<String> = []
 
-  private static let readingsMax = 128
+  private static let readingsMax = 32
+  private static let queueMax = 4096
 
   init(host: any SnapshotProviderHost) { self.host = host }
 
@@ -44,7 +47,10 @@ final class SnapshotProvider: FileCompletion {
   func provide(
     _ index: Int, of snapshot: StoredSnapshot, to peer: NodeID, isRepaired: Bool = false
   ) {
-    guard readings.count < Self.readingsMax else { return }
+    guard readings.count < Self.readingsMax || isRepaired else {
+      if queue.count < Self.queueMax { queue.append((index, snapshot, peer)) }
+      return
+    }
     do {
       let descriptor = try Files.open(snapshot.path, O_RDONLY)
       read(
@@ -53,6 +59,16 @@ final class SnapshotProvider: FileCompletion {
           isRepaired: isRepaired))
     } catch {
       warn(snapshot, peer, error)
+    }
+  }
+
+  /// Drops the requests that wait.
+  func stop() { queue = [] }
+
+  private func close(_ reading: Reading) {
+    Files.close(reading.descriptor)
+    while readings.count < Self.readingsMax, let next = queue.popFirst() {
+      provide(next.index, of: next.snapshot, to: next.peer)
     }
   }
 
@@ -67,18 +83,18 @@ final class SnapshotProvider: FileCompletion {
 
   func completed(_ token: UInt64, result: Int) {
     guard let reading = readings.removeValue(forKey: token) else { return }
-    Files.close(reading.descriptor)
+    close(reading)
     let path = reading.snapshot.path
     warn(reading.snapshot, reading.peer, Files.failure("read", path, Int32(-result)))
   }
 
   func completed(_ token: UInt64, bytes: Bytes) {
     guard let reading = readings.removeValue(forKey: token) else { return }
-    Files.close(reading.descriptor)
+    close(reading)
     // An audit may have found divergence while the frame was read.
     guard host.mayShare(reading.snapshot) else { return }
     if (try? WireHeader(verifying: bytes.span, cluster: host.cluster)) != nil {
-      host.send(bytes, to: reading.peer)
+      host.transfer(bytes, to: reading.peer)
     } else if reading.isRepaired {
       warnOfDamage(reading)
     } else {

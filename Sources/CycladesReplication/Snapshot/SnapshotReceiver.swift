@@ -5,14 +5,19 @@ import CycladesTransport
 protocol SnapshotReceiverHost: AnyObject {
   var retired: RetiredMachines { get }
   func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID)
+  /// Whether a peer is connected and has not timed out.
+  func isReachable(_ peer: NodeID) -> Bool
+  /// See `TransferProgress.isOverdue`.
+  func isTransferOverdue(from peer: NodeID, askedAt: UInt64, quietMax: UInt64) -> Bool
 }
 
 /// Pulls one snapshot from a peer frame by frame, writes the frames to a file, and restores the
 /// state from them as they arrive.
 ///
-/// A few frames are requested ahead. They may arrive in any order, because the source reads them
-/// from disk, and missing ones are requested again. The replica keeps its old state until the new
-/// one is complete and durable. Without a machine it writes only the file, for a `SnapshotLoader`.
+/// A `PullWindow` of frames is requested ahead. They may arrive in any order, because the source reads
+/// them from disk. Missing ones are requested again, also after a partition. The replica keeps its old
+/// state until the new one is complete and durable. Without a machine it writes only the file, for a
+/// `SnapshotLoader`.
 final class SnapshotReceiver: FrameFileOwner {
   enum End {
     case complete(SnapshotAssembly.State?, StoredSnapshot)
@@ -40,14 +45,22 @@ final class SnapshotReceiver: FrameFileOwner {
   private var asked = 0
   private let frameCount: Int
   private(set) var progressAt: UInt64
-  private var askedAt: UInt64
+  /// By index: when the frames that have not arrived were requested.
+  private var askedAt: [Int: UInt64] = [:]
+  private var window = PullWindow()
+  /// The memory for the frames that are requested ahead.
+  var bytesAheadMax = 0
+  /// Since when the requested frames have been overdue.
+  private var stalledSince: UInt64?
+  /// Since when another peer has been offering a snapshot during that time.
+  private var rivalSince: UInt64?
 
-  /// The most frames that are requested ahead.
-  private static let framesAhead: Int = 8
   /// Backpressure: no more frames are requested while this many bytes wait for the disk.
   private static let backlogMax: Int = 2 << 20
   private static let retryTimeout: UInt64 = 500_000_000
-  private static let abortTimeout: UInt64 = 5_000_000_000
+  /// How long a transfer waits for its source, and how long while there is another.
+  static let abortTimeout: UInt64 = 60_000_000_000
+  private static let switchTimeout: UInt64 = 2_000_000_000
 
   /// Starts to pull the snapshot that `source` has offered.
   init(
@@ -67,7 +80,6 @@ final class SnapshotReceiver: FrameFileOwner {
     frameCount = Int(offer.count)
     assembly = machine.map { SnapshotAssembly(SnapshotID(offer), $0) }
     progressAt = now
-    askedAt = now
     file = try FrameFile(
       SnapshotFormat.name(group: id.group, slot: id.slot), folder: folder, reactor: reactor,
       owner: self)
@@ -84,17 +96,33 @@ final class SnapshotReceiver: FrameFileOwner {
   /// The state is complete, and is being decoded or made durable.
   private var isComplete = false
 
-  /// Takes a verified frame; one that was not requested is ignored.
-  func received(_ header: WireHeader, _ frame: Bytes) {
-    guard SnapshotID(header) == id, !isComplete,
-      header.token >= UInt64(next), header.token < UInt64(asked)
-    else { return }
-    waiting[Int(header.token)] = (header, frame)
+  /// Takes a verified frame; false if it is one that has arrived before.
+  func received(_ header: WireHeader, _ frame: Bytes, now: UInt64) -> Bool {
+    guard SnapshotID(header) == id, header.token < UInt64(next + PullWindow.counts.upperBound)
+    else { return true }
+    let index = Int(header.token)
+    guard index >= next, waiting[index] == nil, !isComplete else { return false }
+    waiting[index] = (header, frame)
+    stalledSince = nil
+    rivalSince = nil
+    if let time = askedAt.removeValue(forKey: index) {
+      window.noteFrame(byteCount: frame.byteCount, latency: now - time)
+    }
+    return true
   }
 
   /// Whether the requested frames are overdue.
-  func isStalled(_ now: UInt64) -> Bool {
-    !isComplete && !canBuild && now - progressAt > Self.retryTimeout
+  var isStalled: Bool { stalledSince != nil }
+
+  /// Notes that a peer offers another snapshot, and returns whether to take that instead.
+  func givesWay(to peer: NodeID, now: UInt64) -> Bool {
+    guard isStalled else { return false }
+    // The source offers another only if it has deleted this one.
+    if peer == source { return true }
+    // After a partition, the source may return a moment later than the others.
+    let since = rivalSince ?? now
+    rivalSince = since
+    return now - since >= Self.switchTimeout
   }
 
   /// Whether the next frame has arrived.
@@ -141,25 +169,31 @@ final class SnapshotReceiver: FrameFileOwner {
 
   private func ask(_ now: UInt64) {
     guard file.backlog < Self.backlogMax else { return }
-    while asked < frameCount && asked < next + Self.framesAhead {
+    asked = max(asked, next)
+    while asked < frameCount && asked < next + window.count(within: bytesAheadMax) {
       if waiting[asked] == nil {
         var header = id.header(.snapshotPull, index: asked, cluster: cluster, node: node)
         host.send(&header, RawSpan(), to: source)
+        askedAt[asked] = now
       }
       asked += 1
-      askedAt = now
     }
   }
 
   /// Requests overdue frames again, and fails after a long time without progress.
   func tick(_ now: UInt64) {
     if isComplete { return }
-    if file.backlog >= Self.backlogMax {
-      progressAt = now
-      return
+    if let time = askedAt[next],
+      host.isTransferOverdue(from: source, askedAt: time, quietMax: Self.retryTimeout)
+    {
+      let since = stalledSince ?? now
+      stalledSince = since
+      if now - since > Self.abortTimeout { return fail("timed out waiting for the peer") }
+      // A source that is paused would answer every repetition.
+      guard host.isReachable(source) else { return }
+      window.noteTimeout()
+      asked = next
     }
-    if now - progressAt > Self.abortTimeout { return fail("timed out waiting for the peer") }
-    if now - max(askedAt, progressAt) > Self.retryTimeout { asked = next }
     ask(now)
   }
 

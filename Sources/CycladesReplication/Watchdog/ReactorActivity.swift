@@ -11,6 +11,8 @@ package final class ReactorActivity: Sendable {
   let stalledAt = Atomic<UInt64>(0)
   /// The peers that the watchdog reports to. Written by the host.
   let peers = Lock<[NodeID: SocketAddress]>([:])
+  /// The peers whose link was lost, so that the watchdog's connection may be dead too.
+  let lostPeers = Lock<Set<NodeID>>([])
   /// By peer: for how long the host's heartbeats have waited behind other frames. The host adds to
   /// it, and the watchdog reports it as a stall.
   let delays = Lock<[NodeID: UInt64]>([:])

@@ -63,6 +63,7 @@ final class StallTracker {
     relayedPeers.remove(peer)
     listeningPeers.remove(peer)
     reportedAt[peer] = nil
+    activity.lostPeers.withLock { _ = $0.remove(peer) }
   }
 
   func isStalled(_ peer: NodeID, now: UInt64) -> Bool {

@@ -88,7 +88,11 @@ final class Watchdog {
   /// Connects ahead of time, because a peer that is stalled itself cannot accept a connection.
   private func updateLinks() {
     let peers = activity.peers.withLock { $0 }
-    for (peer, link) in links where peers[peer] != link.address {
+    let lost = activity.lostPeers.withLock { lost in
+      defer { lost = [] }
+      return lost
+    }
+    for (peer, link) in links where peers[peer] != link.address || lost.contains(peer) {
       link.stop()
       links[peer] = nil
     }

@@ -60,6 +60,13 @@ protocol ShardHost: AnyObject {
   /// Broadcasts a notice that is repeated periodically, so slow peers may be skipped.
   func remind(_ notice: RawSpan)
 
+  /// Broadcasts bulk to the nodes that `isWanted` selects, without delaying other traffic.
+  func stream(_ notice: RawSpan, to isWanted: (NodeID) -> Bool)
+
+  /// Whether much of that waits for a node, and whether it does for any that is alive.
+  func isBacklogged(_ peer: NodeID) -> Bool
+  var hasBacklog: Bool { get }
+
   /// The node that leads a group, as far as this node knows.
   func leader(of group: UInt32) -> NodeID?
 
@@ -99,6 +106,10 @@ extension ReplicaHost: ShardHost {
 
 extension ShardHost {
   func isHeld(_ group: UInt32) -> Bool { shard(group) != nil }
+
+  func stream(_ notice: RawSpan, to isWanted: (NodeID) -> Bool) { notify(notice) }
+  func isBacklogged(_ peer: NodeID) -> Bool { false }
+  var hasBacklog: Bool { false }
 
   var held: [Int] { groups.map { Int($0.id) } }
   var heldGroups: [GroupStatus] { groups }

@@ -134,6 +134,7 @@ struct ClusterStatus {
         // A simulated seed must replay with the same bytes.
         residentBytes: store.cluster.reactor.isSimulated ? 0 : residentBytes()),
       mapPlanned: map?.voters())
+    report.setLags(parts.map(\.lagBytes))
     if parts.contains(where: { $0.groups.contains(where: \.isMembershipUnconfirmed) }) {
       report.hasUnconfirmedMembership = true
     }

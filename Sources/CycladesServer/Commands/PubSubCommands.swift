@@ -9,7 +9,7 @@ extension ServerCommands {
     publish(.channel, client, arguments, &reply)
   }
 
-  /// SPUBLISH. Every message is broadcast to all nodes, so no client is redirected.
+  /// SPUBLISH. Every node gets the messages for its subscribers, so no client is redirected.
   static func publishToShard(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
@@ -40,6 +40,7 @@ extension ServerCommands {
   private static func publishInOrder(
     _ kind: Subscriptions.Kind, _ client: ClientConnection, _ arguments: borrowing Arguments
   ) -> Bool? {
+    if client.node.pubSub.pausesForBacklog(client) { return false }
     if client.pendingCount == 0 { return nil }
     let (pubSub, message) = (client.node.pubSub, PublishedMessage(kind, arguments))
     client.runInOrder(byteCount: message.byteCount) {

@@ -25,6 +25,8 @@ struct ReactorReport: Sendable {
   var runID: String?
   var log: LogStatus
   var diskFaults: [NodeID: DiskFault] = [:]
+  /// By node; see `ReplicaHost.lagBytes`.
+  var lagBytes: [UInt32: Int] = [:]
   var statistics: ServerCounters
   var times: CommandTimes
   var clientCount = 0
@@ -65,6 +67,7 @@ extension ReactorReport {
     transactions = cluster.coordinator.counters
     openTransactions = cluster.ledShards.reduce(0) { $0 + $1.store.openTransactionCount }
     diskFaults = node.replicaHost?.diskFaults ?? [:]
+    for (peer, bytes) in node.replicaHost?.lagBytes ?? [:] { lagBytes[peer.rawValue] = bytes }
     peakBytes = node.memory.peakBytes
     traffic = node.statistics.traffic.totals
     trafficPerSecond = node.statistics.traffic.rates(at: cluster.reactor.now)

@@ -10,7 +10,7 @@ enum ReadPause {
   case barrier
   /// The next command may start only when nothing is pending.
   case pendingReplies
-  /// The next command needs a script or function that other nodes are being asked for.
+  /// The next command waits for other nodes: for a script or function, or to take published messages.
   case lookup
   /// Invalidations must precede the next replies.
   case invalidations

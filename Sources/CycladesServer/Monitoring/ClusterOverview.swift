@@ -57,6 +57,7 @@ package struct ClusterOverview: Encodable, Sendable {
   let mapLeader: UInt32?
   /// Whether the leaders confirm that this node has caught up, and votes wherever it is planned to.
   package let isVoting: Bool
+  package let restartObstacle: String?
   let waits: [Wait]
   private(set) var problems: [Problem] = []
   private(set) var slowCommands: [SlowCommand]?
@@ -64,6 +65,8 @@ package struct ClusterOverview: Encodable, Sendable {
 
   /// - Parameter samples: by node; empty for one that runs an older release.
   init(_ report: StatusReport, _ samples: [UInt32: [ReactorSample]]) {
+    var report = report
+    report.setLags(samples.values.joined().map(\.lagBytes))
     (cluster, node) = (report.cluster, report.node)
     (version, clusterVersion) = (report.version, report.clusterVersion)
     let older = report.nodes.filter {
@@ -86,6 +89,7 @@ package struct ClusterOverview: Encodable, Sendable {
       report.nodes.count > ClusterMap.membersMax && report.epoch != nil
       && report.mapVoters?.contains(report.node) == false
     isVoting = survey.isVoting(onMap: !fetchesMap)
+    restartObstacle = survey.restartObstacle
     waits = corrected.correctedWaits ?? []
 
     let slow = samples.flatMap { node, parts in

@@ -25,7 +25,8 @@ package struct NodeSample: Sendable {
     clientsMax = node.listeners.maximumClients
   }
 
-  package var hasQuorum: Bool { hosts.allSatisfy(\.hasQuorum) }
+  /// Whether any of the node's groups has a quorum.
+  package var hasQuorum: Bool { Quorums(hosts.map(\.quorums)).hasAny }
 
   package var isDiskStalled: Bool { hosts.contains { $0.diskFault == .stalled } }
 

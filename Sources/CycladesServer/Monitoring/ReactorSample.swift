@@ -11,7 +11,7 @@ import CycladesTransport
 ///
 /// Records of unknown kinds are skipped, so that later releases can add some.
 struct ReactorSample: Sendable {
-  private enum Kind: UInt8 { case figures, latency, replica, slowCommand, clients }
+  private enum Kind: UInt8 { case figures, latency, replica, slowCommand, clients, lag }
 
   enum Figure: Int, CaseIterable {
     case uptimeSeconds, clients, commands, usedBytes, logBytes, divergences, certificateExpiry
@@ -57,6 +57,9 @@ struct ReactorSample: Sendable {
         Int(group.applied), report.keyCounts[group.id] ?? 0, members.count,
       ]
       add(.replica, head + (members + group.learners).map { Int($0.rawValue) })
+    }
+    for (node, bytes) in report.lagBytes.sorted(by: { $0.key < $1.key }) {
+      add(.lag, [Int(node), bytes])
     }
     for entry in report.slowest.suffix(Self.rowsMax) {
       add(
@@ -111,6 +114,11 @@ struct ReactorSample: Sendable {
         commit: numbers[2], applied: numbers[3], keys: numbers[4],
         members: Array(nodes.prefix(count)), learners: Array(nodes.dropFirst(count)))
     }
+  }
+
+  /// By node; see `ReplicaHost.lagBytes`.
+  var lagBytes: [UInt32: Int] {
+    rows(.lag, least: 2).reduce(into: [:]) { $0[UInt32(clamping: $1.numbers[0])] = $1.numbers[1] }
   }
 
   var slowCommands: [(time: Int, microseconds: Int, text: String)] {

@@ -102,6 +102,12 @@ package final class HostedStore {
   /// The size and the counters of this node's log.
   package var logStatus: LogStatus? { node.replicaHost?.logStatus }
 
+  /// The cluster's time as this node sees it, in milliseconds since 1970.
+  package var time: UInt64 { node.cluster.host.time }
+
+  /// The frames of snapshots that this node has received more than once.
+  package var duplicateFrames: Int { node.replicaHost?.duplicateFrames ?? 0 }
+
   /// Makes this node's replica of a shard diverge by planting a key.
   package func corrupt(shard: UInt32) { node.cluster.host.shard(shard)?.plantKey() }
 

@@ -95,7 +95,8 @@ final class StoreNode {
     access = AccessControl(
       users, clients: clients, siblings: Siblings(siblings) { $0.access.stored })
     memory = MemoryManager(clients, admission: admission, host: siblings)
-    pubSub = PubSub(clients, siblings: Siblings(siblings) { $0.pubSub })
+    pubSub = PubSub(
+      clients, queries: queries, barrier: peerBarrier, siblings: Siblings(siblings) { $0.pubSub })
     keyspaceEvents = KeyspaceEvents(cluster, pubSub: pubSub)
     tracking = Tracking(
       clients, events: keyspaceEvents, queries: queries,

@@ -46,6 +46,7 @@ extension StoreServerConfiguration {
   /// Keeps a founder with an empty folder from founding a cluster that its peers already run.
   mutating func checkFounding(logger: Logger) throws {
     let host = folderConfiguration(try makeShardMap())
+    try host.warnPeersOfOtherFounders(names: peerNames, reactor: reactor, logger: logger)
     let check = FoundingCheck(host, names: peerNames) { [self] peer, founding in
       let advice = "a node that is not one of its founders needs --join instead of --peers"
       return mismatch(with: founding, of: peer).map { "\($0); \(advice)" } ?? advice

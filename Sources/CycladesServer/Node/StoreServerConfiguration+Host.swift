@@ -56,6 +56,8 @@ extension StoreServerConfiguration {
     // Spare shards begin without slots.
     host.initialState = UInt64(self.shards)
     host.isJoining = isJoining || hasLostFolder
+    host.mayFound = mayFound
+    host.foundingWait = foundingWait
     host.supportedVersion = supportedVersion.rawValue
     host.architecture = architecture
     host.plantedBug = plantedHostBug

@@ -283,6 +283,15 @@ extension SharedHost: RebalancerHost {
     passOn(notice, from: host.configuration.node)
   }
 
+  func stream(_ notice: RawSpan, to isWanted: (NodeID) -> Bool) {
+    host.stream(notice, to: isWanted)
+    passOn(notice, from: host.configuration.node)
+  }
+
+  func isBacklogged(_ peer: NodeID) -> Bool { host.isBacklogged(peer) }
+
+  var hasBacklog: Bool { host.hasBacklog }
+
   private func passOn(_ notice: RawSpan, from node: NodeID) {
     let bytes = [UInt8](copying: notice)
     tellOthers { $0.siblings?.delegate?.noticed(bytes.rawSpan, from: node) }

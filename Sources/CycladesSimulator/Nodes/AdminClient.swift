@@ -7,6 +7,9 @@ final class AdminClient: Endpoint {
 
   init(_ reactor: Reactor) { self.reactor = reactor }
 
+  /// Whether all commands have been answered, or have failed.
+  var isIdle: Bool { commands.isEmpty }
+
   func ask(_ address: SocketAddress, _ command: String) {
     let connection = reactor.connect(to: address, timeout: .seconds(1), endpoint: self)
     commands[connection] = command

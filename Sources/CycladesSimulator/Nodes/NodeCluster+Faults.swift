@@ -21,6 +21,21 @@ extension NodeCluster {
     case .pause: pause(index, outage)
     case .isolation: isolate(index, outage)
     case .oneWayCut: cutOneWay(index, outage)
+    case .brokenLink:
+      statistics.partitions += 1
+      let other = someNode()
+      note("the link between nodes \(index + 1) and \(other + 1) breaks for \(outage * 2)")
+      set([(index, other), (other, index)], for: outage * 2)
+    case .forgottenConnections:
+      statistics.resets += 1
+      let others = random.chance(500) ? existingNodes : [someNode()]
+      note("the connections of node \(index + 1) to \(others.map { $0 + 1 }) fall silent")
+      for other in others { world.forget(index, other) }
+    case .slowLinks:
+      let rate = 10_000 << random.index(below: 7)
+      note("the links to node \(index + 1) carry \(rate) bytes a second for \(outage * 2)")
+      limitLinks(to: index, rate)
+      schedule(after: outage * 2) { [unowned self] in limitLinks(to: index, nil) }
     case .reset:
       statistics.resets += 1
       world.reset(index, random.chance(250) ? nodes.count : someNode())
@@ -67,7 +82,7 @@ extension NodeCluster {
     }
   }
 
-  private func revive(_ index: Int) {
+  func revive(_ index: Int) {
     world.revive(index)
     boot(index)
   }
@@ -113,6 +128,13 @@ extension NodeCluster {
     }
   }
 
+  /// Limits the bandwidth from every other node to one.
+  func limitLinks(to index: Int, _ bytesPerSecond: Int?) {
+    for other in nodes.indices {
+      world.limit(from: other, to: index, bytesPerSecond: bytesPerSecond)
+    }
+  }
+
   private func breakDisk(_ index: Int, _ disk: World.Disk, _ outage: Duration) {
     guard nodes[index].isUp else { return }
     statistics.diskFaults += 1
@@ -139,6 +161,7 @@ extension NodeCluster {
     for from in 0..<world.hostCount {
       for to in 0..<world.hostCount { world.block(from: from, to: to, false) }
     }
+    for index in nodes.indices { limitLinks(to: index, nil) }
     for index in nodes.indices where nodes[index].exists {
       world.setDisk(of: index, .well)
       nodes[index].isUp ? (nodes[index].wakesAt = nil) : revive(index)

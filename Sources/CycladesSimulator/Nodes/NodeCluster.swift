@@ -182,6 +182,7 @@ final class NodeCluster {
     configuration.isJoining = nodes[index].peers != nil
     // Shorter than many outages, so that nodes are evicted and then return.
     configuration.evictionGrace = .milliseconds(1500)
+    configuration.foundingWait = swarm.foundingWait
     configuration.clusterListen = World.address(of: index, port: Self.clusterPort)
     configuration.plainListen = plainAddress(index)
     configuration.shards = shardCount
@@ -298,6 +299,12 @@ final class NodeCluster {
       if audits.undecided > 0 || audits.begunAnew > (index == corrupted ? 1 : 0) {
         return fail(.agreement, "node \(index + 1) detected diverged states: \(audits)")
       }
+      let skew = Int64(store.time) - Int64(clientReactor.wallClockMilliseconds)
+      // A node that has just resumed has not read its monotonic clock yet.
+      let isCurrent = nodes[index].reactor.map { world.now - $0.now < .milliseconds(100) } == true
+      if badClock == nil, isCurrent, skew != 0 {
+        return fail(.order, "all clocks are right, but node \(index + 1) is off by \(skew) ms")
+      }
       guard let error = store.failure else { continue }
       if error.code == .ioFailed, !brokenDisks.contains(index) {
         return fail(.liveness, "node \(index + 1) stops although its disk works: \(error)")
@@ -365,6 +372,7 @@ final class NodeCluster {
     expectEventually("a shard is not split in time", areSplitsOver)
     if mergesShards, swarm.splitsTwice, !options.isSteady { splitTwice() }
     otherWorkloads?.endBackups()
+    if swarm.breaksLink { checkBrokenLink(serving: clients) }
     if swarm.replacesDisks, !options.isSteady { replaceDisks() }
     if options.isSteady { checkUnderLoad() }
     for client in clients { client.stop() }
@@ -407,7 +415,7 @@ final class NodeCluster {
 
   /// Whether all groups are placed, and the replicas of each have the same applied slot and
   /// contents.
-  private func hasConverged() -> Bool {
+  func hasConverged() -> Bool {
     guard isPlaced() else { return false }
     let stores = nodes.compactMap(\.store)
     return stores[0].groups.indices.allSatisfy { group in
@@ -476,7 +484,7 @@ final class NodeCluster {
     trace.append((key, "\(time) us  \(line)"))
   }
 
-  private func report() -> NodeSimulationReport {
+  func report() -> NodeSimulationReport {
     let counted = world.statistics
     statistics.acknowledged = history.acknowledged
     statistics.commands = otherWorkloads?.commandCount ?? 0

@@ -13,7 +13,7 @@ package import CycladesStore
 /// and its own mix of faults.
 ///
 /// A run has two phases. The first injects random faults: crashes of processes and machines with
-/// torn writes, pauses, partitions and one-way links, connection resets, slow, stalled and failing
+/// torn writes, pauses, partitions, broken and slow links, reset and silent connections, slow, stalled and failing
 /// disks, and a clock that jumps by hours. Meanwhile shards split and merge, and nodes join, leave,
 /// change weight, lose their disks or are upgraded. The second phase heals everything. Within the
 /// timeout, the cluster must then answer every client, survive the replacement of all its disks in
@@ -89,10 +89,23 @@ public struct NodeSimulation {
       options.splitsShards = false
     }
     return try swarm.withLimits {
+      if let report = try runPrelude(swarm), report.failure != nil { return report }
       let cluster = try NodeCluster(seed: seed, options: options, swarm: swarm)
       defer { cluster.tearDown() }
       return cluster.run()
     }
+  }
+
+  private func runPrelude(_ swarm: NodeSwarm) throws -> NodeSimulationReport? {
+    guard options.hasFaults, !options.isSteady, !options.isCache, options.nodes == 3,
+      let prelude = NodeCluster.Prelude(seed: seed)
+    else { return nil }
+    var options = options
+    options.newcomers = 0
+    options.splitsShards = false
+    let cluster = try NodeCluster(seed: seed, options: options, swarm: swarm)
+    defer { cluster.tearDown() }
+    return cluster.run(prelude)
   }
 }
 

@@ -10,7 +10,7 @@ import CycladesStore
 struct NodeSwarm {
   enum Fault: CaseIterable {
     case crash, powerCut, pause, isolation, oneWayCut, reset, stalledDisk, brokenDisk, fullDisk,
-      idleClients, wrongClock
+      idleClients, wrongClock, slowLinks, forgottenConnections, brokenLink
   }
 
   private(set) var knobs = Knobs()
@@ -35,6 +35,9 @@ struct NodeSwarm {
   let takesBackups: Bool
   /// Whether the healed cluster, if its shards are automatic, goes through nested splits and merges.
   let splitsTwice: Bool
+  /// Whether the healed cluster must serve while one link stays broken.
+  let breaksLink: Bool
+  let foundingWait: Duration
 
   init(seed: UInt64, hasFaults: Bool, isSteady: Bool) {
     var random = SplitMix(seed: seed ^ 0x7377_6172_6d)
@@ -88,6 +91,8 @@ struct NodeSwarm {
     knobs.entryBytesMax = tiny(1024...16384) ?? knobs.entryBytesMax
     if random.chance(600) { knobs.unloadedBytesMin = 0 }
     knobs.fetchedBytesMax = tiny(256...16384) ?? knobs.fetchedBytesMax
+    breaksLink = hasFaults && random.chance(150)
+    foundingWait = .milliseconds(random.uniform(0...2_000))
   }
 
   /// Runs `body` under the limits that are not part of a node's configuration.

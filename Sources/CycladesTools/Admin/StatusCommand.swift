@@ -97,24 +97,8 @@ extension StatusReport {
   ///
   /// - Throws: `CommandFailure` that names the shards without a leader, or the degradations.
   func health(ofAllNodes: Bool = false) throws -> String {
-    func list(_ numbers: [UInt32]) -> String { numbers.map(String.init).joined(separator: ", ") }
-    let faults = nodes.compactMap { node in node.diskFault.map { "\($0) on node \(node.id)" } }
-    let disks = faults.isEmpty ? nil : "the disk is \(faults.joined(separator: ", "))"
-    let leaderless = shards.filter { $0.leader == nil }.map(\.id)
-    guard leaderless.isEmpty else {
-      throw CommandFailure(
-        "\(leaderless.count) of \(shards.count) shards have no leader: \(list(leaderless))"
-          + (disks.map { "; " + $0 } ?? ""))
-    }
-    let away = nodes.filter { !$0.isConnected }.map(\.id)
-    let full = nodes.filter { $0.isDiskFull == true }.map(\.id)
-    let missing = [
-      mapLeader == 0 ? "the cluster map has no leader" : nil,
-      away.isEmpty ? nil : "out of reach: node \(list(away))",
-      voteless.isEmpty ? nil : "without a vote yet: node \(list(voteless))",
-      disks,
-      full.isEmpty ? nil : "disk almost full: node \(list(full)) (make room there, or stop it)",
-    ].compactMap { $0 }
+    if let outage { throw CommandFailure(outage) }
+    let missing = degradations
     let text = (["all \(shards.count) shards have leaders"] + missing + clockRemarks)
       .joined(separator: "; ")
     guard missing.isEmpty || !ofAllNodes else { throw CommandFailure(text) }

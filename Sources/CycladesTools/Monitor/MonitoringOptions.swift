@@ -9,8 +9,8 @@ package struct MonitoringOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       """
-      Serve a live page, /metrics for Prometheus, /livez, /readyz and /status.json, with the \
-      node's TLS and users. (default: none)
+      Serve a live page, /metrics for Prometheus, /livez, /readyz, /restartz and /status.json, \
+      with the node's TLS and users. (default: none)
       """, valueName: "host:port"))
   package var http: String?
 

@@ -404,6 +404,16 @@ public final class Reactor {
   /// undelivered. Costs a system call.
   package func hasEnded(_ connection: ConnectionID) -> Bool { core.hasEnded(connection) }
 
+  /// Whether the connection has a backlog, part of which the peer's machine has acknowledged recently.
+  /// Costs system calls.
+  package func isTransferring(_ connection: ConnectionID, within duration: Duration) -> Bool {
+    core.isTransferring(
+      connection, milliseconds: UInt32(clamping: duration.nanosecondsClamped / 1_000_000))
+  }
+
+  /// The received bytes that are not delivered yet, such as the beginning of a frame.
+  package func bufferedBytes(_ connection: ConnectionID) -> Int { core.bufferedBytes(connection) }
+
   /// Overrides ``ReactorConfiguration/keepalive`` for one connection; 0 seconds turn it off.
   package func setKeepalive(_ connection: ConnectionID, _ seconds: Int) {
     core.setKeepalive(connection, UInt32(clamping: seconds))

@@ -244,14 +244,15 @@ internal import CCycladesReactor
     tls: TLS?, user: UInt64
   ) -> ConnectionID? {
     func connect(_ name: UnsafePointer<CChar>?) -> UInt64 {
-      let use = unsafe cyc_tls_use(tls: tls?.raw, is_any: tls?.server == .any, name: name)
+      let use = unsafe cyc_tls_use(
+        tls: tls?.raw, is_any: tls?.server == .any, name: name, or_address: tls?.server == .host)
       var options = unsafe cyc_connect_options(
         address: address.cAddress, deadlines: deadlines.raw, timeout_ns: timeout.nanosecondsClamped,
         frame_max: frameMaximum, security: use, user: user)
       return withExtendedLifetime(tls) { unsafe cyc_connection_connect(raw, &options) }
     }
     let id =
-      if case .named(let host) = tls?.server {
+      if let host = tls?.expectedName(at: address) {
         unsafe host.withCString(connect)
       } else {
         connect(nil)
@@ -272,6 +273,14 @@ internal import CCycladesReactor
 
   func setKeepalive(_ connection: ConnectionID, _ seconds: UInt32) {
     unsafe cyc_connection_set_keepalive(raw, connection.rawValue, seconds)
+  }
+
+  func isTransferring(_ connection: ConnectionID, milliseconds: UInt32) -> Bool {
+    unsafe cyc_connection_is_transferring(raw, connection.rawValue, milliseconds)
+  }
+
+  func bufferedBytes(_ connection: ConnectionID) -> Int {
+    Int(unsafe cyc_connection_buffered(raw, connection.rawValue))
   }
 
   func hasEnded(_ connection: ConnectionID) -> Bool {

@@ -115,6 +115,19 @@ internal import CCycladesReactor
     unsafe cyc_world_block(raw, checked(from), checked(to), isBlocked)
   }
 
+  /// Limits the bandwidth from one host to another; `nil` removes the limit.
+  package func limit(from: Int, to: Int, bytesPerSecond: Int?) {
+    unsafe cyc_world_limit(raw, checked(from), checked(to), UInt32(bytesPerSecond ?? 0))
+  }
+
+  /// The bytes that one host has sent to another.
+  package func sentBytes(from: Int, to: Int) -> Int {
+    Int(unsafe cyc_world_sent(raw, checked(from), checked(to)))
+  }
+
+  /// Silences the present connections between two hosts for good. New ones work.
+  package func forget(_ a: Int, _ b: Int) { unsafe cyc_world_forget(raw, checked(a), checked(b)) }
+
   /// Resets every connection between two hosts.
   package func reset(_ a: Int, _ b: Int) { unsafe cyc_world_reset(raw, checked(a), checked(b)) }
 

@@ -249,6 +249,7 @@ extension ServerTests {
     func otherShards() async throws {
       let cluster = try TestCluster(timeout: .seconds(1))
       let (first, other, third) = (NodeID(1), NodeID(2), NodeID(3))
+      for node in [first, third] { cluster.adjust[node] = { $0.foundingWait = .zero } }
       do {
         try cluster.start(first)
         // As many groups, but half of them begin without slots.

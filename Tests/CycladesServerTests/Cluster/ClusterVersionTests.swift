@@ -93,6 +93,7 @@ extension ServerTests {
     func missingFounder() async throws {
       let cluster = try TestCluster()
       cluster.shards = 1
+      for node in TestCluster.nodes { cluster.adjust[node] = { $0.foundingWait = .zero } }
       let reply = Result {
         for node in [NodeID(1), 2] { try cluster.start(node) }
         let client = try cluster.client(of: 2)

@@ -85,7 +85,7 @@ final class VirtualCluster {
   /// Changes the configuration of nodes that start from now on.
   var adjust: (inout StoreServerConfiguration) -> Void
 
-  private let world: World
+  let world: World
   private let folder = FileManager.default.temporaryDirectory.path + "/cyclades-test-\(UUID())"
   private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
   private let version: ClusterVersion

@@ -81,6 +81,22 @@ struct MembershipOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
+      """
+      'new' lets founders with empty data folders found the cluster. Set 'existing' once it runs, so \
+      that nodes which have lost their volumes never found a second one. (default: new)
+      """, valueName: "state"))
+  var clusterState: String?
+
+  @Option(
+    help: ArgumentHelp(
+      """
+      How long founders with empty data folders wait for the other founders, before a majority of \
+      them founds the cluster. (default: 15)
+      """, valueName: "seconds"))
+  var foundingWait: Double?
+
+  @Option(
+    help: ArgumentHelp(
       "The cluster name. Fixed when the cluster is created. (default: cyclades)", valueName: "name")
   )
   var cluster: String?

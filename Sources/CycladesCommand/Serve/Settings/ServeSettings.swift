@@ -24,6 +24,7 @@ struct ServeSettings: ParsableArguments {
   static let names = TLSSettings.names.union([
     "id", "data", "plain", "listen", "sentinel", "peer-listen", "zone", "log-level",
     "peers", "join", "cluster", "shards", "spare-shards", "keep-together", "evict-after",
+    "cluster-state", "founding-wait",
     "announce-host", "announce-port", "announce-plain-port", "max-clients", "request-timeout",
     "announce-sentinel-port", "plain-mode", "notify-keyspace-events",
     "max-memory", "max-memory-policy", "max-value",
@@ -56,6 +57,8 @@ struct ServeSettings: ParsableArguments {
     take(\.clients.plainMode)
     take(\.membership.peers)
     take(\.membership.join)
+    take(\.membership.clusterState)
+    take(\.membership.foundingWait)
     take(\.node.data)
     take(\.membership.shards)
     take(\.membership.spareShards)
@@ -98,6 +101,14 @@ struct ServeSettings: ParsableArguments {
     node.listen = try node.listen ?? "127.0.0.1:\(freePort(preferring: 7001))"
     node.plain = node.plain ?? "127.0.0.1:6379"
     node.data = node.data ?? "cyclades-data"
+  }
+
+  /// Waits for this node's own name in `--peers`. If it does not resolve, the configuration says so.
+  func awaitOwnName(_ logger: Logger) async {
+    guard let id = node.id, let peers = membership.peers,
+      let name = try? PeerList(parsing: peers).texts[NodeID(rawValue: id)]
+    else { return }
+    _ = await NameResolver.resolve(own: name, logger: logger)
   }
 
   /// The cluster to join, if any: as `--join` reports it, or as last saved if that node does not
@@ -232,6 +243,17 @@ struct ServeSettings: ParsableArguments {
     }
     configuration.pipelineOrder = order
     if let cluster = membership.cluster { configuration.cluster = cluster }
+    let clusterState = membership.clusterState?.lowercased()
+    guard [nil, "new", "existing"].contains(clusterState) else {
+      throw ValidationError("--cluster-state must be 'new' or 'existing'")
+    }
+    configuration.mayFound = clusterState != "existing"
+    if let foundingWait = membership.foundingWait {
+      guard (0...86_400).contains(foundingWait) else {
+        throw ValidationError("--founding-wait must be from 0 to 86400 seconds")
+      }
+      configuration.foundingWait = .seconds(foundingWait)
+    }
     configuration.usersFile = access.usersFile
     if let notifyKeyspaceEvents = clients.notifyKeyspaceEvents {
       configuration.keyspaceEvents = notifyKeyspaceEvents

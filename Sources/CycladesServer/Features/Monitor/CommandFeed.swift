@@ -117,7 +117,8 @@ final class CommandFeed: IterationFeature {
     if !lines.isEmpty {
       let notice = [NoticeKind.monitor.rawValue, Form.lines.rawValue] + lines
       lines = []
-      cluster.host.remind(notice.rawSpan)
+      let host = cluster.host
+      host.stream(notice.rawSpan) { !host.isBacklogged($0) }
     }
     if let leasedUntil, now >= leasedUntil { self.leasedUntil = nil }
     if !monitors.isEmpty, now - renewedAt >= Self.renewalInterval { renewLease() }

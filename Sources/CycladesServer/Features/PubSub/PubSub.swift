@@ -5,8 +5,8 @@ import CycladesTransport
 
 /// Publish/subscribe.
 ///
-/// Every message is broadcast to all nodes, and each delivers it to its own subscribers. So a
-/// client may subscribe and publish at any node.
+/// A message goes to all nodes that may have a subscriber, and each delivers it to its own. So a client
+/// may subscribe and publish at any node.
 final class PubSub: IterationFeature {
   let journal = SubscriptionJournal()
 
@@ -21,6 +21,11 @@ final class PubSub: IterationFeature {
   private let outbox = Outbox()
   /// Whether other nodes and reactors know nothing of these subscriptions.
   private var isLocal = false
+  private var leases: SubscriberLeases?
+  /// Resumes the publishers that wait for a slow link.
+  private var waitingPublishers: [() -> Void] = []
+
+  private static let backlogPollInterval = Duration.milliseconds(2)
 
   /// Makes a separate set of subscriptions, which gets only the messages of `deliverLocally`.
   convenience init(local clients: Clients) {
@@ -28,7 +33,15 @@ final class PubSub: IterationFeature {
     isLocal = true
   }
 
-  init(_ clients: Clients, siblings: Siblings<PubSub>?) {
+  convenience init(
+    _ clients: Clients, queries: ClusterQueries, barrier: PeerBarrier, siblings: Siblings<PubSub>?
+  ) {
+    self.init(clients, siblings: siblings)
+    leases = SubscriberLeases(cluster, queries: queries, table: self)
+    barrier.grantor = leases
+  }
+
+  private init(_ clients: Clients, siblings: Siblings<PubSub>?) {
     self.clients = clients
     self.siblings = siblings
     cluster = clients.cluster
@@ -193,8 +206,30 @@ final class PubSub: IterationFeature {
   /// receivers.
   @discardableResult
   func broadcast(_ message: PublishedMessage) -> Int {
-    cluster.host.notify(message.bytes.rawSpan)
+    let now = cluster.reactor.clock
+    leases?.notePublished(byteCount: message.byteCount, at: now)
+    let receivers = remote.nodes(receiving: message)
+    cluster.host.stream(message.bytes.rawSpan) { [leases] in
+      receivers.contains($0) || leases?.holds(for: $0, at: now) != true
+    }
     return deliver(message)
+  }
+
+  /// Backpressure: pauses a client's PUBLISH while earlier messages wait for a slow link. Returns whether
+  /// it paused.
+  func pausesForBacklog(_ client: ClientConnection) -> Bool {
+    client.pausesForLookup(unless: !cluster.host.hasBacklog) { resume in
+      if waitingPublishers.isEmpty { resumePublishersSoon() }
+      waitingPublishers.append(resume)
+    }
+  }
+
+  private func resumePublishersSoon() {
+    cluster.reactor.schedule(after: Self.backlogPollInterval) { [weak self] in
+      guard let self else { return }
+      if cluster.host.hasBacklog { return resumePublishersSoon() }
+      for resume in exchange(&waitingPublishers, with: []) { resume() }
+    }
   }
 
   /// Delivers a message to the subscribers of this reactor only.
@@ -285,6 +320,14 @@ final class PubSub: IterationFeature {
     for kind in Subscriptions.Kind.allCases {
       for name in own[kind] { remove(kind, name, for: client) }
     }
+  }
+}
+
+extension PubSub: SubscriberLeases.Table {
+  var ownVersion: RemoteSubscriptions.Version { remote.ownVersion }
+
+  func confirm(_ version: RemoteSubscriptions.Version, of node: NodeID, reactor: Int) -> Bool {
+    remote.confirm(version, of: node, reactor: reactor, now: cluster.reactor.now)
   }
 }
 

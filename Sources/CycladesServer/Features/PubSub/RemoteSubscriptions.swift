@@ -5,8 +5,8 @@ import CycladesTransport
 
 /// The subscriber counts of the other nodes.
 ///
-/// Delivery does not need them, because every message is broadcast. But PUBLISH and PUBSUB report
-/// them, and some applications wait for that many responses.
+/// PUBLISH and PUBSUB report them, and some applications wait for that many responses. Delivery relies
+/// on them only under ``SubscriberLeases``.
 ///
 /// Every reactor broadcasts a numbered change when one of its clients subscribes or unsubscribes.
 /// While it has subscribers, it repeats the last number once a second as a heartbeat. A node that
@@ -22,6 +22,13 @@ import CycladesTransport
 /// entry: | kind u8 | clients u32 | length u32 | name |
 /// ```
 struct RemoteSubscriptions {
+  /// The state of a reactor's subscriptions.
+  struct Version {
+    /// That of its last change.
+    var number: UInt64
+    var hasSubscribers: Bool
+  }
+
   private struct Name: Hashable {
     var kind: Subscriptions.Kind
     var bytes: [UInt8]
@@ -89,6 +96,29 @@ struct RemoteSubscriptions {
     return patterns.reduce(direct) { sum, pattern in
       pattern.value.matches(message.channel) ? sum + count(.pattern, pattern.key) : sum
     }
+  }
+
+  /// The nodes that have a subscriber of a message.
+  func nodes(receiving message: PublishedMessage) -> [NodeID] {
+    if counts.isEmpty { return [] }
+    var names = [Name(kind: message.kind, bytes: message.channel)]
+    for (text, pattern) in patterns
+    where message.kind == .channel && pattern.matches(message.channel) {
+      names.append(Name(kind: .pattern, bytes: text))
+    }
+    return sources.filter { _, state in names.contains { state.counts[$0] != nil } }.map(\.key.node)
+  }
+
+  var ownVersion: Version { Version(number: number, hasSubscribers: ownCount > 0) }
+
+  /// Whether all subscriptions of a remote reactor up to a version are known. If so, they stay as after
+  /// a heartbeat.
+  mutating func confirm(_ version: Version, of node: NodeID, reactor: Int, now: Instant) -> Bool {
+    guard version.hasSubscribers else { return true }
+    let source = Source(node: node, reactor: UInt8(truncatingIfNeeded: reactor))
+    guard sources[source]?.number == version.number else { return false }
+    sources[source]?.heardAt = now
+    return true
   }
 
   /// The names of a kind that have remote subscribers.

@@ -20,7 +20,7 @@ import CycladesTransport
 final class ClusterQueries: Feature {
   /// What a query is about. The raw values are part of the wire format.
   enum Topic: UInt8 {
-    /// Has an empty answer, which shows that earlier notices have arrived.
+    /// Has an empty answer, which shows that earlier notices have arrived, apart from streamed ones.
     case barrier
     /// The question is a client's request; see ``FanOutCommand``.
     case command
@@ -32,6 +32,8 @@ final class ClusterQueries: Feature {
     case sample
     /// The keys that have changed in a reactor's replicas; see ``ChangeJournal``.
     case changes
+    /// See ``SubscriberLeases``.
+    case subscriberLease
   }
 
   /// The answer of one reactor.

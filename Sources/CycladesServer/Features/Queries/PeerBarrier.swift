@@ -8,6 +8,15 @@ import CycladesTransport
 ///
 /// A node that does not answer in time is not waited for until it answers again.
 final class PeerBarrier {
+  /// Promises to other nodes that outlast a round which they have missed.
+  protocol Grantor: AnyObject {
+    /// What a round tells the nodes.
+    var question: [UInt8] { get }
+    /// Until when each node may rely on a promise.
+    var grants: [NodeID: Instant] { get }
+  }
+
+  weak var grantor: (any Grantor)?
   private let cluster: ClusterView
   private let queries: ClusterQueries
   /// The waits of one event loop iteration share a round trip.
@@ -28,7 +37,9 @@ final class PeerBarrier {
   /// notices of this iteration have arrived. The client's commands go on.
   func holdReplies(of client: ClientConnection) {
     if waiters.isEmpty {
-      if cluster.share.count == 1, queries.peers.isEmpty { return }
+      if cluster.share.count == 1, queries.peers.isEmpty, grantor?.grants.isEmpty != false {
+        return
+      }
       cluster.reactor.schedule(after: .zero) { [weak self] in self?.beginRound() }
     }
     let sequence = client.replies.expect(
@@ -44,7 +55,13 @@ final class PeerBarrier {
   private func beginRound() {
     let round = waiters
     waiters = []
-    ask(.barrier) { _ in for done in round { done() } }
+    let grants = grantor?.grants ?? [:]
+    ask(.barrier, grantor?.question ?? []) { [reactor = cluster.reactor] answers in
+      let finish = { for done in round { done() } }
+      let missed = grants.filter { node, _ in !answers.contains { $0.node == node } }
+      guard let end = missed.values.max(), end > reactor.now else { return finish() }
+      reactor.schedule(after: end - reactor.now, finish)
+    }
   }
 
   /// Calls `done` when the other copies of the cluster map have caught up with this one.
@@ -63,10 +80,11 @@ final class PeerBarrier {
   }
 
   private func ask(
-    _ topic: ClusterQueries.Topic, _ done: @escaping ([ClusterQueries.Answer]) -> Void
+    _ topic: ClusterQueries.Topic, _ question: [UInt8] = [],
+    _ done: @escaping ([ClusterQueries.Answer]) -> Void
   ) {
     let peers = queries.peers.filter { !silent.contains($0) }
-    queries.ask(topic, [], peers: peers, timeout: Self.timeout) { [weak self] answers in
+    queries.ask(topic, question, peers: peers, timeout: Self.timeout) { [weak self] answers in
       self?.silent.formUnion(Set(peers).subtracting(answers.map(\.node)))
       self?.probeSilent()
       done(answers)

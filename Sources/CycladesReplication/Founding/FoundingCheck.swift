@@ -1,5 +1,6 @@
 package import CycladesPaxos
 package import CycladesTransport
+import Glibc
 package import Logging
 
 /// Keeps a founder with an empty data folder from founding a cluster that exists.
@@ -23,7 +24,7 @@ package struct FoundingCheck: Sendable {
   {
     guard !host.isJoining, host.plantedBug != .foundsWithoutAsking,
       host.groups.contains(where: { $0.members.contains(host.node) }),
-      Set(host.peers.keys).union(names.keys).count > 1,
+      Set(host.peers.keys).union(names.keys).count > 1 || !host.mayFound,
       let incarnation = HostConfiguration.incarnation(ofBlank: host.directory)
     else { return nil }
     self.host = host
@@ -79,6 +80,7 @@ package struct FoundingCheck: Sendable {
         + "\"\(host.cluster)\" with other settings (not done: no second cluster was founded); "
       return .failure(ReplicationError(.badConfiguration, message + explain(peer, other)))
     }
+    if same.isEmpty, !host.mayFound { return .failure(host.forbiddenFounding) }
     if same.isEmpty, let error = host.foundingConflict({ answers[$0]?.replica }) {
       return .failure(error)
     }
@@ -127,11 +129,13 @@ extension HostConfiguration {
     var quiet = logger
     // The probe's progress message is about founding.
     quiet.logLevel = max(logger.logLevel, .warning)
+    // The others are of another cluster, which has taken over the address.
     let reasons = Lock<[NodeID: String]>([:])
     func ask(_ reactor: ReactorConfiguration) throws(ReplicationError) -> Set<NodeID> {
       let answers = try probeBlocking(names: names, .init(silent: .seconds(5)), reactor, quiet) {
-        peer, reason in
-        reasons.withLock { $0[peer] = $0[peer] ?? reason }
+        peer, failure in
+        guard case .closed(let reason) = failure, reason.isTLSRejection else { return }
+        reasons.withLock { $0[peer] = $0[peer] ?? "\(reason)" }
       }
       return Set(answers.keys)
     }
@@ -143,16 +147,49 @@ extension HostConfiguration {
       secured.frameTLS = anonymous
       members = try ask(secured)
     }
-    // The others are of another cluster, which has taken over the address.
-    return (members, reasons.withLock { $0 }.filter { $1.hasPrefix("TLS") })
+    return (members, reasons.withLock { $0 })
+  }
+
+  /// If the folder has the data of a cluster with other founders, tells the listed peers so, because
+  /// they would found an empty one while this node refuses to start. It blocks for a few seconds then.
+  package func warnPeersOfOtherFounders(
+    names: [NodeID: String], reactor: ReactorConfiguration, logger: Logger
+  ) throws(ReplicationError) {
+    guard !isJoining, let stored = Superblock.peek(in: SharedFolder.firstPath(in: directory)),
+      !stored.isBlank, stored.identity.cluster == cluster,
+      stored.identity.placement != DataFolder.placement(of: groups)
+    else { return }
+    var strangers = Set(peers.keys).union(names.keys).subtracting(stored.identity.peers.keys)
+    strangers.remove(node)
+    // Peers that start together with this node do not listen yet.
+    for _ in 0..<10 where !strangers.isEmpty {
+      let timeouts = FoundingProbe.Timeouts(unreachable: .milliseconds(300), silent: .seconds(1))
+      strangers.subtract(
+        try probeBlocking(names: names, timeouts, reactor, logger, warnsOfData: true).keys)
+      if !strangers.isEmpty { usleep(200_000) }
+    }
+  }
+
+  /// The error for a node that would have to found its cluster, and may not.
+  fileprivate var forbiddenFounding: ReplicationError {
+    let setting =
+      founders == nil ? "--cluster-state new" : "CYCLADES_CLUSTER_STATE=new or `mayFound`"
+    return ReplicationError(
+      .badConfiguration,
+      "node \(node) has an empty data folder and may not found a cluster, but no peer runs "
+        + "\"\(cluster)\" (not done: no cluster was founded); mount its volume at \(directory), or "
+        + "start the other nodes first. To found a new cluster, use \(setting)")
   }
 
   fileprivate func probeBlocking(
     names: [NodeID: String], _ timeouts: FoundingProbe.Timeouts, _ reactor: ReactorConfiguration,
-    _ logger: Logger, onRejection: (@Sendable (NodeID, String) -> Void)? = nil
+    _ logger: Logger, warnsOfData: Bool = false,
+    onFailure: (@Sendable (NodeID, FoundingProbe.Failure) -> Void)? = nil
   ) throws(ReplicationError) -> [NodeID: Founding] {
     let found = Lock<[NodeID: Founding]?>(nil)
-    let thread = try startProbe(names: names, timeouts, reactor, logger, onRejection: onRejection) {
+    let thread = try startProbe(
+      names: names, timeouts, reactor, logger, warnsOfData: warnsOfData, onFailure: onFailure
+    ) {
       answers in
       found.withLock { $0 = answers }
     }
@@ -169,7 +206,7 @@ extension HostConfiguration {
     logger: Logger
   ) async throws(ReplicationError) -> [NodeID: Founding] {
     let (results, result) = AsyncStream.makeStream(of: [NodeID: Founding].self)
-    let thread = try startProbe(names: names, timeouts, reactor, logger, onRejection: nil) {
+    let thread = try startProbe(names: names, timeouts, reactor, logger) {
       result.yield($0)
     }
     let found = await results.first { _ in true }
@@ -182,7 +219,8 @@ extension HostConfiguration {
   /// The thread ends after `done`.
   fileprivate func startProbe(
     names: [NodeID: String], _ timeouts: FoundingProbe.Timeouts, _ options: ReactorConfiguration,
-    _ logger: Logger, onRejection: (@Sendable (NodeID, String) -> Void)?,
+    _ logger: Logger, warnsOfData: Bool = false,
+    onFailure: (@Sendable (NodeID, FoundingProbe.Failure) -> Void)? = nil,
     done: @escaping @Sendable ([NodeID: Founding]) -> Void
   ) throws(ReplicationError) -> ReactorThread {
     do {
@@ -195,7 +233,8 @@ extension HostConfiguration {
           done($0)
           reactor.stop()
         }
-        probe.onRejection = onRejection
+        probe.onFailure = onFailure
+        probe.warnsOfData = warnsOfData
         probe.start()
       }
     } catch {

@@ -87,7 +87,9 @@ package final class ClusterSearch: Endpoint {
       let interval = rejections.isEmpty ? Self.interval : Self.intervalWhileRejected
       reactor.schedule(after: interval) { self.ask() }
     }
-    probe.onRejection = { [self] in rejections[$0] = ($1, reactor.now + Self.foundingDelay) }
+    probe.onFailure = { [self] peer, failure in
+      if failure.isRejection { rejections[peer] = ("\(failure)", reactor.now + Self.foundingDelay) }
+    }
     probe.start()
   }
 
@@ -109,6 +111,11 @@ package final class ClusterSearch: Endpoint {
     guard let first = proposed.first, !host.isJoining, callers.isEmpty, rejections.isEmpty,
       !answers.values.contains(where: \.isRunning)
     else { return nil }
+    guard host.mayFound else {
+      // The `FoundingCheck` then refuses the start.
+      let hasWaited = proposed.contains(host.node) && reactor.now - startedAt >= host.foundingWait
+      return hasWaited ? Verdict(founders: proposed) : nil
+    }
     if first == host.node {
       return reactor.now - startedAt < Self.foundingDelay ? nil : Verdict(founders: proposed)
     }

@@ -13,6 +13,30 @@ final class FoundingProbe: Endpoint {
     var silent = Duration.seconds(30)
   }
 
+  /// Why a peer has not answered.
+  enum Failure: CustomStringConvertible {
+    case otherCluster
+    case unresolved(TransportError)
+    case closed(CloseReason)
+
+    /// Whether the peer is running, but cannot talk with this node.
+    var isRejection: Bool {
+      switch self {
+      case .otherCluster: true
+      case .unresolved: false
+      case .closed(let reason): reason.isTLSRejection
+      }
+    }
+
+    var description: String {
+      switch self {
+      case .otherCluster: "it belongs to another cluster"
+      case .unresolved(let error): "\(error)"
+      case .closed(let reason): "\(reason)"
+      }
+    }
+  }
+
   private struct Question {
     var connection: ConnectionID?
     var dueAt: Instant
@@ -30,8 +54,9 @@ final class FoundingProbe: Endpoint {
   private var answers: [NodeID: Founding] = [:]
   private var deadline: Instant
   private var reportAt: Instant?
-  /// Gets each peer that is running but cannot talk with this node, and the reason.
-  var onRejection: ((NodeID, String) -> Void)?
+  var onFailure: ((NodeID, Failure) -> Void)?
+  /// Whether to tell the peers that this node has the data of a cluster with other founders.
+  var warnsOfData = false
 
   private static let interval = Duration.milliseconds(10)
   /// A proxy in front of an absent peer closes every connection, and a busy peer may close one.
@@ -82,7 +107,10 @@ final class FoundingProbe: Endpoint {
     var address = configuration.peers[peer]
     if let name = names[peer] {
       guard let resolution = resolver.resolve(name) else { return }
-      address = (try? resolution.get()) ?? address
+      switch resolution {
+      case .success(let resolved): address = resolved
+      case .failure(let error): onFailure?(peer, .unresolved(error))
+      }
     }
     guard let address else { return settle(peer) }
     let connection = reactor.connect(to: address, mode: PeerFrames.mode, endpoint: self)
@@ -101,14 +129,14 @@ final class FoundingProbe: Endpoint {
   func opened(_ connection: ConnectionID) {
     guard let peer = peer(on: connection) else { return }
     questions[peer]?.deadline = deadline
-    reactor.sendProbe(on: connection, configuration)
+    reactor.sendProbe(on: connection, configuration, warnsOfData: warnsOfData)
   }
 
   func received(_ connection: ConnectionID, frame: Bytes) {
     guard let peer = peer(on: connection) else { return }
     settle(peer)
     guard let (sender, answer) = Founding.decode(frame, cluster: configuration.clusterHash) else {
-      onRejection?(peer, "it belongs to another cluster")
+      onFailure?(peer, .otherCluster)
       return
     }
     answers[sender] = answer
@@ -117,10 +145,7 @@ final class FoundingProbe: Endpoint {
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard let peer = peer(on: connection), var question = questions[peer] else { return }
-    // A proxy in front of an absent peer also aborts handshakes.
-    if reason == .tlsFailed, !reason.description.hasSuffix("aborted the handshake") {
-      onRejection?(peer, "\(reason)")
-    }
+    onFailure?(peer, .closed(reason))
     question.connection = nil
     question.dueAt = reactor.now + Self.retryDelay
     if reason != .timedOut { question.failures += 1 }
@@ -137,17 +162,21 @@ extension FoundingProbe.Timeouts {
 
 extension Reactor {
   /// Sends the hello of a node without a data folder.
-  func sendProbe(on connection: ConnectionID, _ configuration: HostConfiguration) {
+  func sendProbe(
+    on connection: ConnectionID, _ configuration: HostConfiguration, warnsOfData: Bool = false
+  ) {
     let body = HelloBody.encode(configuration.peerListen, [])
     var header = WireHeader(
-      kind: .hello, cluster: configuration.clusterHash, group: 0, sender: configuration.node,
+      kind: .hello, cluster: configuration.clusterHash,
+      group: warnsOfData ? ProbeAnswer.running.rawValue : 0, sender: configuration.node,
       bodyByteCount: body.count)
     send(connection, &header, body.rawSpan)
   }
 }
 
-/// The `group` of a hello that answers a probe. Its `slot` has the data folder that the sender has
-/// recorded for the asking node. Release 0.3.0 sends an ordinary hello.
+/// The `group` of a probe that warns of data, and of a hello that answers a probe. The answer's `slot`
+/// has the data folder that its sender has recorded for the asking node. Release 0.3.0 sends an ordinary
+/// hello.
 enum ProbeAnswer: UInt32 {
   case blank = 0x100
   case running = 0x101

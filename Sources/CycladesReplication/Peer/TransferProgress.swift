@@ -1,0 +1,48 @@
+import CycladesPaxos
+
+/// Tells a request for a snapshot's frame or for entries that is lost from one whose answer waits on a
+/// slow link. Times are in nanoseconds.
+struct TransferProgress {
+  private struct Source {
+    /// When its last whole frame arrived.
+    var frameAt: UInt64 = 0
+    /// When that happened, or its incomplete frame was last seen to grow.
+    var progressAt: UInt64 = 0
+    var partialBytes = 0
+  }
+
+  private var sources: [NodeID: Source] = [:]
+  /// How long an incomplete frame may stand still.
+  private let timeout: UInt64
+
+  /// A source answers in order, so a request is lost if other answers still arrive this much later.
+  private static let overtakenMax: UInt64 = 10_000_000_000
+
+  init(timeout: UInt64) { self.timeout = timeout }
+
+  mutating func noteFrame(from peer: NodeID, now: UInt64) {
+    sources[peer] = Source(frameAt: now, progressAt: now)
+  }
+
+  mutating func forget(_ peer: NodeID) { sources[peer] = nil }
+
+  /// Whether to repeat a request.
+  ///
+  /// - Parameters:
+  ///   - quietMax: How long an idle source may take to begin its answer.
+  ///   - partialBytes: The size of the incomplete frame on the source's lane.
+  mutating func isOverdue(
+    askedAt: UInt64, from peer: NodeID, quietMax: UInt64, now: UInt64, partialBytes: () -> Int
+  ) -> Bool {
+    var source = sources[peer] ?? Source()
+    if source.frameAt > askedAt + Self.overtakenMax { return true }
+    if now < max(askedAt, source.progressAt) + quietMax { return false }
+    let partial = partialBytes()
+    if partial == 0 { return true }
+    if partial == source.partialBytes { return now >= source.progressAt + timeout }
+    source.partialBytes = partial
+    source.progressAt = now
+    sources[peer] = source
+    return false
+  }
+}
