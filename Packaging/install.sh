@@ -34,6 +34,13 @@ chmod 755 "$root/bin/.cyclades.new"
 # Renamed, because a running node's file cannot be overwritten.
 mv "$root/bin/.cyclades.new" "$root/bin/cyclades"
 
+# The command looks here for the program that prints the backtrace of a crash. Toolchains use a subfolder.
+if resources=$(swift -print-target-info 2>/dev/null | sed -n 's/.*"runtimeResourcePath": "\(.*\)".*/\1/p'); then
+  install -D -s "$resources/../../libexec/swift/linux/swift-backtrace-static" "$root/libexec/swift/swift-backtrace"
+else
+  echo "warning: swift is not in the PATH, so a crash will print no backtrace" >&2
+fi
+
 if [[ -d ${binary%/*}/parquet ]]; then install -D -m 644 -t "$root/lib/cyclades" "${binary%/*}"/parquet/*; fi
 
 "$binary" --generate-completion-script bash | put share/bash-completion/completions/cyclades

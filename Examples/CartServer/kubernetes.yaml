@@ -36,8 +36,7 @@ kind: StatefulSet
 metadata:
   name: carts
 spec:
-  # Before you lower this, remove the nodes from the cluster.
-  replicas: 3
+  # `kubectl scale` sets the number of replicas. One in this file would undo that at the next apply.
   serviceName: carts-nodes
   # No pod is ready without a quorum, so all must start at once. A rollout still replaces one at a time.
   podManagementPolicy: Parallel
@@ -61,6 +60,11 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: carts}
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: carts}
       containers:
         - name: carts
           image: cart-server
@@ -77,6 +81,10 @@ spec:
                 4=carts-3.carts-nodes:7300
                 5=carts-4.carts-nodes:7300
             - {name: CYCLADES_FOUNDERS, value: "3"}
+            # Create this ConfigMap once the cluster runs, so that empty volumes never found a second one.
+            - name: CYCLADES_CLUSTER_STATE
+              valueFrom:
+                configMapKeyRef: {name: carts, key: cluster-state, optional: true}
             - {name: CYCLADES_DATA, value: /var/lib/carts/data}
             - {name: CYCLADES_LISTEN, value: "0.0.0.0:7300"}
             - {name: CYCLADES_HTTP, value: "0.0.0.0:7301"}

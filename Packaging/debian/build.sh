@@ -42,7 +42,7 @@ END
 
 # dpkg-shlibdeps wants to run in a source package.
 touch debian/control
-libraries=$(dpkg-shlibdeps --warnings=0 -O cyclades/usr/bin/cyclades)
+libraries=$(dpkg-shlibdeps --warnings=0 -O cyclades/usr/bin/cyclades cyclades/usr/libexec/swift/swift-backtrace)
 package cyclades-dbgsym debug "cyclades (= $version)" "debug information for cyclades"
 package cyclades database "${libraries#*=}, passwd, tzdata" "replicated Redis-compatible store and MapReduce engine
  Cyclades replicates its data with Paxos, so acknowledged writes survive the loss

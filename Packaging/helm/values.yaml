@@ -10,6 +10,9 @@ image:
 replicas: 3
 # The first pods found the cluster, and later ones join it. Odd, at least 3, and fixed at installation.
 founders: 3
+# With existing, founders that have lost their volumes never found a second cluster. If this is empty, it is new at
+# the installation, and existing from the first upgrade of a running cluster on.
+clusterState: ""
 # A power of two or auto, fixed at installation. More than three nodes add capacity only with several shards.
 shards: 1
 

@@ -91,7 +91,9 @@ class CartServerTest(NodeTest):
         self.addCleanup(setattr, self.shopper, "is_stopped", True)
 
         self.run_program("kubectl", "apply", "-f", ROOT / "Examples/CartServer/kubernetes.yaml")
+        self.scale(3)
         self.expect("founded", 3)
+        self.run_program("kubectl", "create", "configmap", "carts", "--from-literal=cluster-state=existing")
 
         # The kubelet fails unless SIGTERM ends each pod with 0.
         old = self.pods()
@@ -109,6 +111,7 @@ class CartServerTest(NodeTest):
 
         founders = self.pods()
         self.scale(5)
+        self.run_program("kubectl", "apply", "-f", ROOT / "Examples/CartServer/kubernetes.yaml")
         self.expect("scaled to 5", 5)
         for node in (5, 4):
             removal = founders[0].execute(["curl", "--fail-with-body", "-X", "DELETE", f"localhost:8081/nodes/{node}"])

@@ -170,6 +170,7 @@ class ChartTest(NodeTest):
         self.helm("replicas=5")
         self.expect("scaled to 5", 5)
         self.assertEqual(self.pods()[:3], founders)
+        self.assertEqual(founders[0].environment()["CLUSTER_STATE"], "existing")
 
         old = self.pods()
         self.helm("image.tag=next,settings.max-clients=5000")

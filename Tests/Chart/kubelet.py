@@ -80,6 +80,10 @@ class Pod:
                     env[variable["name"]] = fields[field["fieldPath"]]
                 case {"secretKeyRef": entry}:
                     env[variable["name"]] = secret(entry["name"])[entry["key"]]
+                case {"configMapKeyRef": entry}:
+                    for item in api("configmaps")["items"]:
+                        if item["metadata"]["name"] == entry["name"]:
+                            env[variable["name"]] = item["data"][entry["key"]]
                 case None:
                     env[variable["name"]] = variable.get("value", "")
         return env

@@ -1,6 +1,7 @@
 """The contents of the Debian package. Tests/Chart/image.sh installs and removes it."""
 
 import re
+import signal
 import socket
 
 from harness import free_port, wait_for
@@ -39,3 +40,10 @@ class PackageTest(NodeTest):
         wait_for(lambda: get("127.0.0.1", http, "/")[0] == 200)
         node.terminate()
         self.assertEqual((systemd.recv(1000), node.wait(60)), (b"STOPPING=1", 0))
+
+        node = self.start(binary, "serve", "--config=etc/cyclades.conf", "--data=data", *flags)
+        self.assertEqual(systemd.recv(1000).split()[0], b"READY=1")
+        node.send_signal(signal.SIGILL)
+        wait_for(lambda: "Program crashed" in node.log.read_text())
+        # A signal from another process is not raised again when its handler returns.
+        node.kill()

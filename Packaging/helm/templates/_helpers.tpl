@@ -79,6 +79,7 @@ env:
   {{- if eq $script "node" }}
   - {name: SHARDS, value: {{ .Values.shards | quote }}}
   - {name: SPARE_SHARDS, value: {{ get (.Values.settings | default dict) "spare-shards" | quote }}}
+  - {name: CLUSTER_STATE, valueFrom: {configMapKeyRef: {name: {{ include "cyclades.name" . | quote }}, key: cluster-state}}}
   - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
   - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
   - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}

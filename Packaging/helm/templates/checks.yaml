@@ -13,11 +13,13 @@
 {{- fail (printf "replicas is %d, but must be from %d (founders) to 32" $replicas $founders) }}
 {{- else if not (has (toString .Values.shards) (list "auto" 1 2 4 8 16 32 64 128 256 512 1024 | toStrings)) }}
 {{- fail (printf "shards is %v, but must be auto or a power of two up to 1024" .Values.shards) }}
+{{- else if not (has (.Values.clusterState | default "") (list "" "new" "existing")) }}
+{{- fail (printf "clusterState is '%v', but must be new, existing or empty" .Values.clusterState) }}
 {{- else if hasKey .Values "replicaCount" }}
 {{- fail "replicaCount is not a value of this chart: set replicas" }}
 {{- end }}
 
-{{- range list "id" "data" "peers" "join" "cluster" "shards" "plain" "listen" "peer-listen" "http" }}
+{{- range list "id" "data" "peers" "join" "cluster" "cluster-state" "shards" "plain" "listen" "peer-listen" "http" }}
 {{- if hasKey ($.Values.settings | default dict) . }}
 {{- fail (printf "settings.%s cannot be set, because the chart sets it" .) }}
 {{- end }}
