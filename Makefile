@@ -75,7 +75,7 @@ allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := actors allocations app-backups app-chart applications backup bugs chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent differential elasticity engines \
-  examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros nodes operating \
+  examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros network nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak tables \
   test-bench test-runner test-tooling tutorial upgrade-test vectors zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
@@ -275,6 +275,11 @@ actors: built-examples ## Check durable actors while their processes are killed 
 	PYTHONPATH=Tests/Fencing python3 Tests/Actors/crashes.py $(EXAMPLES)/ActorWorker
 	python3 Tests/Actors/scaling.py $(EXAMPLES)/ActorWorker
 
+.PHONY: network
+network: tools build built-examples ## Run servers and actors on links that break, forget and queue, in namespaces; needs root.
+	@.ci/setup namespaces
+	"$(CYCLADES_PYTHON)" Tests/Network/network.py .build/release/cyclades $(EXAMPLES)/ActorWorker $(ARGS)
+
 .PHONY: app-backups
 app-backups: build built-examples ## Back up actors amid kills and restore them, also through S3; ARGS="--backups 3".
 	@.ci/setup moto "$(TOOLS)/moto"
@@ -390,7 +395,7 @@ nightly: ## Run the long checks that have not passed on these sources yet; ARGS=
 # In advance, because two steps cannot run apt at once.
 .PHONY: nightly-tools
 nightly-tools: tools
-	@.ci/setup cross tcl postgresql sockets installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" \
+	@.ci/setup cross tcl postgresql namespaces installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" \
 	  chart "$(TOOLS)/engines" operating "$(TOOLS)/operating" arrow "$(TOOLS)/arrow"
 
 .PHONY: clients
@@ -636,11 +641,11 @@ built-ladder: setup $(LADDER_MACRO:%=built-%)
 	@$(call optimised,benchmarks $(LADDER_MACRO),ladder)
 
 .PHONY: bench
-ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover paxos propose ring transport mapreduce tables),)
+ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover network paxos propose ring transport mapreduce tables),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks $(if $(filter bench-transport,$(PROGRAMS)),built-nio) bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport, mapreduce or tables.
+bench: build parquet built-benchmarks $(if $(filter bench-transport,$(PROGRAMS)),built-nio) bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, network, paxos, propose, ring, transport, mapreduce or tables.
 	@.ci/setup etcd postgresql duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif
@@ -717,6 +722,11 @@ bench-ladder bench-propose: built-ladder bench-tools ## Measure one update at ea
 bench-failover: build ## Measure how long writes stall when a leader is killed, beside etcd and Redis Cluster.
 	@.ci/setup redis redis_server etcd
 	python3 Benchmarks/bench-failover/bench_failover.py .build/release/cyclades $(ARGS)
+
+.PHONY: bench-network
+bench-network: build ## Measure how long writes stall after faults of the network, beside etcd; needs root.
+	@.ci/setup etcd namespaces
+	python3 Benchmarks/bench-failover/bench_network.py .build/release/cyclades $(ARGS)
 
 .PHONY: bench-transport
 bench-transport: built-nio ## Measure the transport beside raw C and SwiftNIO, all in one run.
