@@ -88,14 +88,13 @@ final class ClusterIdentity {
     ignored.remove(peer)
   }
 
-  /// Binds this node to its record. Returns the peers that are refused from now on.
+  /// Binds this node to its record. Returns the newly refused peers.
   func noteVote() -> [NodeID] {
     own.hasVoted = true
     return review(ignored)
   }
 
-  /// Handles the introduction from one of a peer's reactors. Returns the peers that are refused from
-  /// now on.
+  /// Handles the introduction from one of a peer's reactors. Returns the newly refused peers.
   func hear(_ other: Introduction, from peer: NodeID, reactor: UInt64, isVouchedFor: Bool)
     -> [NodeID]
   {

@@ -77,7 +77,7 @@ extension ReplicaHost {
     if wasIgnored, peerDirectory.isConnected(peer) { announceToGroups(peer) }
   }
 
-  /// - Parameter change: Returns the peers that are refused from now on.
+  /// - Parameter change: Returns the newly refused peers.
   private func updateIdentity(_ change: (ClusterIdentity) -> [NodeID]) {
     let (before, hadLostFolder) = (identity.own, identity.hasLostFolder)
     for peer in change(identity) { peerDirectory.reconnect(peer) }
