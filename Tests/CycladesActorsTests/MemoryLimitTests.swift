@@ -52,8 +52,9 @@ import Testing
       await setFull(false)
       for key in ["shop", "branch"] {
         try await waitUntil { try await cluster.till(key).receipts() == [item] }
-        try await cluster.delete(Till.self, key)
       }
+      // Not earlier, because that would delete the shop's timer for the branch.
+      for key in ["shop", "branch"] { try await cluster.delete(Till.self, key) }
       await memory.advanceTime(by: .seconds(86400))
       #expect(await cluster.runtimes[0].call { $0.access.machine(of: 0)!.storedByteCount } == 0)
     }

@@ -89,6 +89,48 @@ struct TransferTests {
     try trio.stop()
   }
 
+  @Test("the snapshots of many groups are written in turn, however long the peer has waited")
+  func refreshQueue() {
+    let second: UInt64 = 1_000_000_000
+    var refreshes = SnapshotRefreshes()
+    func ask(_ group: Int, writingSince: UInt64?, at now: UInt64) -> SnapshotRefreshes.Verdict {
+      refreshes.verdict(
+        for: .init(group: group, peer: 3), writingSince: writingSince.map { $0 * second },
+        now: now * second)
+    }
+    #expect(ask(0, writingSince: nil, at: 0) == .write)
+    #expect([1, 2, 3].map { ask($0, writingSince: 0, at: 0) } == [.wait, .wait, .wait])
+    #expect(ask(3, writingSince: 19, at: 20) == .wait)
+    #expect(ask(2, writingSince: 0, at: 20) == .skip)
+    #expect(ask(0, writingSince: nil, at: 20) == .skip)
+    #expect((0..<3).map { _ in refreshes.takeNext()?.group } == [1, 3, nil])
+  }
+
+  @Test("at a round trip of 30 ms, a restarted follower catches up under 13 MB/s of writes")
+  func longLink() throws {
+    var options = World.Options(seed: 1, hosts: 3)
+    options.latency = (.milliseconds(15), .microseconds(100))
+    // The state is too large for a snapshot to replace the log.
+    let trio = try Trio(options, isFounded: false) { _ in Ballasted(snapshotByteCount: 1 << 30) }
+    try trio.run(for: .seconds(3))
+    func write() throws {
+      trio.submit(padding: 130_000)
+      try trio.run(for: .milliseconds(10))
+    }
+    trio.hosts[2].stop()
+    for _ in 0..<100 { try write() }
+    try trio.restart(2)
+    var lags: [Int] = []
+    while lags.last ?? .max > 10 {
+      // A simulated connection carries 17 MB/s at this latency.
+      try #require(lags.count < 800)
+      try write()
+      lags.append(Int(trio.hosts[0].groups[0].commit) - Int(trio.hosts[2].groups[0].commit))
+    }
+    #expect(lags[0] > 50 && trio.times.count > 80 + lags.count)
+    try trio.stop()
+  }
+
   @Test("a snapshot resumes after a partition of 30 seconds")
   func resume() throws {
     let total = 8 << 20

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""network.py CYCLADES ACTOR_WORKER [TEST...]: servers and actors on links that break, forget and queue."""
+"""network.py CYCLADES ACTOR_WORKER [TEST...]: servers, actors and jobs on links that break, forget and queue."""
 
 import contextlib
 import os
@@ -130,11 +130,20 @@ class OneShard(LabTest):
         self.assertEqual(self.client(follower).get("price"), b"new")
 
     def test_catch_up_on_a_slow_link(self):
+        self.catch_up(size=16 << 20, versions=1)
+
+    def test_catch_up_skips_overwritten_values(self):
+        self.catch_up(size=32 << 20, versions=2)
+
+    def test_catch_up_skips_outdated_snapshots(self):
+        self.catch_up(size=32 << 20, versions=6)
+
+    def catch_up(self, size, versions):
         self.found()
         self.kill(3)
         self.await_service([1])
-        size, client = 16 << 20, self.client(1)
-        for number in range(size >> 16):
+        client = self.client(1)
+        for number in [*range(size >> 16)] * versions:
             client.set(f"value:{number}", os.urandom(1 << 16))
         LAB.limit(3, megabits=20)
         before = LAB.received_bytes(3)
@@ -258,6 +267,31 @@ class Actors(LabTest):
         bank.await_transfers(20)
         LAB.heal()
         print(bank.check())
+
+
+class Jobs(LabTest):
+    def test_a_job_survives_forgotten_connections(self):
+        folder, cluster = self.processes.folder, f"--cluster={host(1)}:7400"
+        words = [f"word{number}" for number in range(400_000)]
+        (folder / "input").mkdir()
+        for number in range(8):
+            (folder / "input" / str(number)).write_text("\n".join(words) + "\n")
+        self.processes.start(*on(1), CYCLADES, "mapreduce", "node", f"--ledger={folder / 'ledger'}", "--node=1",
+                             f"--listen={host(1)}:7400", f"--peers=1={host(1)}:7401")
+        for machine in (2, 3):
+            LAB.limit(machine, megabits=20)
+            self.processes.start(*on(machine), CYCLADES, "mapreduce", "worker", cluster, f"--listen={host(machine)}:0",
+                                 f"--shared={folder}")
+        time.sleep(2)
+        before = LAB.received_bytes(2)
+        driver = self.processes.start(*on(1), CYCLADES, "mapreduce", "wordcount", f"--input={folder / 'input'}",
+                                      f"--output={folder / 'counts'}", cluster, f"--driver={host(1)}:0")
+        wait_for(lambda: LAB.received_bytes(2) > before + (1 << 20), "the shuffle", 60)
+        self.assertIsNone(driver.poll())
+        LAB.forget_connections()
+        self.assertEqual(driver.wait(45), 0, driver.log.read_text())
+        counts = [line.split() for part in (folder / "counts").glob("part*") for line in part.read_text().splitlines()]
+        self.assertEqual(sorted(counts), [[word, "8"] for word in sorted(words)])
 
 
 if __name__ == "__main__":

@@ -19,13 +19,12 @@ extension ReplicaHost {
     return hasRoom || peerDirectory.link(to: peer) != nil || memberNodes.contains(peer)
   }
 
-  func forgetDepartedPeers() { forget(departures.check(gone: departedPeers)) }
+  func forgetDepartedPeers() { forget(peerDirectory.departuresDue(gone: departedPeers)) }
 
   /// The non-members that are neither connected nor heard from, and whose address was not set.
   private var departedPeers: Set<NodeID> {
-    let gone = Set(peerDirectory.ids).union(folder.identity.peers.keys)
-      .union(folder.identity.bootRecords.keys).subtracting(peerDirectory.present)
-      .filter { !peerDirectory.isConnected($0) && peerDirectory[addressesOf: $0].configured == nil }
+    let stored = Set(folder.identity.peers.keys).union(folder.identity.bootRecords.keys)
+    let gone = peerDirectory.gone(including: stored)
     return gone.isEmpty ? [] : gone.subtracting(memberNodes)
   }
 
@@ -45,11 +44,8 @@ extension ReplicaHost {
     peerDirectory.forget(peers)
     storage.forget(peers)
     for peer in peers {
-      departures.cancel(peer)
-      readdedFolders[peer] = nil
       stalls.forget(peer)
-      clock.forget(peer)
-      identity.forget(peer)
+      founding.forget(peer)
     }
   }
 }

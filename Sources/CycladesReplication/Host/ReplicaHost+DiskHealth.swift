@@ -7,7 +7,7 @@ extension ReplicaHost {
 
   /// The same for this node and the connected ones.
   package var diskFaults: [NodeID: DiskFault] {
-    var faults = peerDiskFaults.worst.filter { peerDirectory.isConnected($0.key) }
+    var faults = peerDirectory.diskFaults
     faults[node] = loggedDiskFault
     return faults
   }

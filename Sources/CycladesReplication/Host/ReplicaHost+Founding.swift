@@ -2,64 +2,26 @@ import CycladesPaxos
 import CycladesTransport
 import Logging
 
-// Carries out what `ClusterIdentity` and `FoundingWait` decide.
-
-extension ReplicaHost {
-  /// Call it once the replicas are recovered, before any of them runs.
-  func openIdentity() {
-    let founders = configuration.recordedFounders
-    let stored = folder.identity
-    // A folder that a backup has filled is not blank, but cannot have voted before it met a peer.
-    let hasVoted =
-      !folder.superblock.content.isBlank && (founders.count == 1 || !stored.peers.isEmpty)
-    identity = ClusterIdentity(
-      stored, founders: founders, hasVoted: hasVoted, isJoining: configuration.isJoining,
-      hostName: configuration.peers[node]?.hostName ?? "")
-    // The next write of the superblock stores it, at the latest with the first promise.
-    folder.superblock.content.identity.founderFolders = identity.own.founders
-    progressAtStart = progress
-    if hasVoted || configuration.isJoining { return }
-    foundingWait = FoundingWait(
-      for: founders.filter { $0 != node && stored.peers[$0] == nil },
-      lasting: configuration.foundingWait.nanosecondsClamped, mayFound: configuration.mayFound,
-      now: reactor.clock.nanoseconds)
-  }
-
-  /// Changes when a replica promises or accepts anything.
-  private var progress: UInt64 {
+extension ReplicaHost: FoundingHost {
+  var votingProgress: UInt64 {
     held.reduce(0) { $0 &+ (replicas[$1].map { $0.core.ballot.round &+ $0.core.last } ?? 0) }
   }
 
-  /// Notices the first vote and the end of the wait. Call it at every heartbeat.
-  func continueFounding() {
-    if identity.own.hasVoted { return }
-    if progress != progressAtStart {
-      updateIdentity { $0.noteVote() }
-      return endFoundingWait()
-    }
-    guard foundingWait?.reason(now: now) != nil else { return endFoundingWait() }
-    guard let reason = foundingWait?.reasonToReport(now: now), configuration.share.index == 0
-    else { return }
-    switch reason {
-    case .absent(let founders):
-      logger.notice(
-        "the data folder is empty; waiting for the other founders, after which a majority begins",
-        metadata: ["founders": "\(founders)", "at.most": "\(configuration.foundingWait)"])
-    case .rival(let founder):
-      logger.error(
-        """
-        no cluster is founded, because a founder has the data of one with other founders or \
-        settings: start that node as before, and let this one join it with an empty data folder
-        """, metadata: ["founder": "\(founder)"])
-    case .forbidden:
-      logger.notice("the data folder is empty; waiting for a node of the existing cluster")
+  func store(_ founders: FounderFolders) { storage.remember(founders) }
+
+  func admit(_ peer: NodeID?) {
+    for peer in peer.map({ [$0] }) ?? peerDirectory.connected where peerDirectory.isConnected(peer)
+    {
+      announceToGroups(peer)
     }
   }
 
-  /// Lets the replicas vote.
-  func endFoundingWait() {
-    guard foundingWait.take() != nil else { return }
-    for peer in peerDirectory.connected { announceToGroups(peer) }
+  func disconnect(_ peer: NodeID) { peerDirectory.reconnect(peer) }
+
+  func sendIntroductions() {
+    for peer in peerDirectory.ids where peerDirectory.isConnected(peer) {
+      sendHeartbeat(to: peer, isSlow: peerDirectory.heartbeats.isSlow(peer))
+    }
   }
 
   func received(_ other: Introduction, from peer: NodeID, reactor: UInt64) {
@@ -67,35 +29,8 @@ extension ReplicaHost {
     // The nodes of one origin have all met.
     if origin != nil, peerDirectory.origin(of: peer) == origin { return }
     if configuration.plantedBug == .mixesIdentities { return }
-    continueFounding()
-    let wasIgnored = identity.ignores(peer)
     let isMember = isMember(peer, withFolder: peerDirectory.incarnation(of: peer))
-    updateIdentity { $0.hear(other, from: peer, reactor: reactor, isVouchedFor: isMember) }
-    if identity.ignores(peer) { return }
-    for founder in other.founders.entries.keys { foundingWait?.met(founder) }
-    if other.hasVoted { endFoundingWait() } else { continueFounding() }
-    if wasIgnored, peerDirectory.isConnected(peer) { announceToGroups(peer) }
-  }
-
-  /// - Parameter change: Returns the newly refused peers.
-  private func updateIdentity(_ change: (ClusterIdentity) -> [NodeID]) {
-    let (before, hadLostFolder) = (identity.own, identity.hasLostFolder)
-    for peer in change(identity) { peerDirectory.reconnect(peer) }
-    if identity.own == before { return }
-    if identity.own.founders != before.founders { storage.remember(identity.own.founders) }
-    if identity.hasLostFolder, !hadLostFolder { joinRunningCluster() }
-    // At once, so that it precedes all messages that rely on it.
-    for peer in peerDirectory.ids where peerDirectory.isConnected(peer) {
-      sendHeartbeat(to: peer, isSlow: peerDirectory.slowPeers.contains(peer))
-    }
-  }
-
-  /// Why this node and a peer of another identity refuse each other.
-  func explainOtherCluster(of peer: NodeID, founder: NodeID?) -> String {
-    let cause = founder.map { ", after node \($0) had lost its data folder" } ?? ""
-    return "node \(peer) belongs to another cluster: \"\(configuration.cluster)\" was founded twice"
-      + "\(cause). Both have kept their data. Stop the nodes of the one that is not needed; recover "
-      + "the other if it has no majority, and let them join it with empty folders"
+    founding.hear(other, from: peer, reactor: reactor, isMember: isMember)
   }
 }
 

@@ -94,7 +94,7 @@ extension ReplicaHost {
     else { return refuse("the first frame is not a valid handshake") }
     announced = announcement
     if header.token == 0, header.extra == 0 {
-      if header.group == ProbeAnswer.running.rawValue { foundingWait?.noteRival(peer) }
+      if header.group == ProbeAnswer.running.rawValue { founding.noteRival(peer) }
       return .failure(PeerRefusal(reason: "node \(peer) has no data folder yet", prober: peer))
     }
     guard peer != node else {
@@ -109,7 +109,7 @@ extension ReplicaHost {
       configuration.mayShareState(with: header.chain)
     else {
       if Founding(hello: header, announcement: announcement).isRunning {
-        foundingWait?.noteRival(peer)
+        founding.noteRival(peer)
       }
       if configuration.isOfReplica, let own = configuration.founders {
         let other = ReplicaAnnouncement(decoding: announcement)?.founders
@@ -134,9 +134,11 @@ extension ReplicaHost {
       }
       return refuse(reason)
     }
-    let founder = identity.conflict(with: peer, incarnation: header.token)
-    if founder != nil || header.group == BootConflict.otherCluster.rawValue {
-      return refuse(explainOtherCluster(of: peer, founder: founder), .otherCluster)
+    if let reason = founding.refusal(
+      of: peer, incarnation: header.token,
+      isRefusing: header.group == BootConflict.otherCluster.rawValue)
+    {
+      return refuse(reason, .otherCluster)
     }
     let isRefusing = header.group == BootConflict.declaredLost.rawValue
     if let refusal = app?.fence.refusal(of: peer, announcing: announcement, isRefusing: isRefusing)
@@ -206,14 +208,12 @@ extension ReplicaHost {
     if isNewFolder { peerDirectory.forgetOrigin(of: peer) }
     // Another host of this node may already have forgotten a peer that was gone.
     let hasChanged =
-      note(bootID, of: peer) || hasMoved || isNewFolder || departures.contains(peer)
+      note(bootID, of: peer) || hasMoved || isNewFolder || peerDirectory.isDeparting(peer)
       || peerDirectory.origin(of: peer) ?? 0 != header.commit
       || other.requiredVersion > peerDirectory.compatibility(of: peer)?.requiredVersion ?? 0
-    departures.cancel(peer)
     let process = PeerIdentity(node: peer, incarnation: header.token, bootNumber: bootID.number)
     peerDirectory.noteHello(of: process, other, now: now)
-    identity.met(process)
-    foundingWait?.met(peer)
+    founding.met(process)
     if speaksForCluster { require(version: other.requiredVersion) }
     note(origin: header.commit, of: peer)
     peerDirectory.setAnnouncement(announcement, of: peer)

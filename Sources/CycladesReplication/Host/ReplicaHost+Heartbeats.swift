@@ -9,18 +9,26 @@ import Logging
 
 extension ReplicaHost {
   /// The cluster's time in milliseconds since 1970, by the clocks of the majority.
-  package var time: UInt64 { clock.time(reactor.wallClockMilliseconds, at: reactor.now) }
+  package var time: UInt64 {
+    peerDirectory.clock.time(reactor.wallClockMilliseconds, at: reactor.now)
+  }
 
   /// The clock skew, in seconds, of each node whose clock is wrong; negative if it is slow. Of two
   /// nodes that disagree, the one that is ahead counts as wrong.
-  package var clockErrors: [NodeID: Int] { clock.errors }
+  package var clockErrors: [NodeID: Int] { peerDirectory.clock.errors }
+
+  /// Whether peers that share no group with this node get only slow heartbeats.
+  package var hasSparseHeartbeats: Bool {
+    get { peerDirectory.heartbeats.isSparse }
+    set { peerDirectory.heartbeats.isSparse = newValue }
+  }
 
   /// Sends heartbeats when they are due, and tells the groups about peers that have timed out.
   func exchangeHeartbeats() {
-    if let due = peerDirectory.heartbeatsDue(now: now, interval: configuration.timing.heartbeat) {
-      clock.hear(reactor.wallClockMilliseconds, from: node, at: reactor.clock)
-      continueFounding()
-      sendHeartbeats(to: due)
+    if peerDirectory.heartbeats.beginRound(now: now) {
+      peerDirectory.clock.hear(reactor.wallClockMilliseconds, from: node, at: reactor.clock)
+      founding.tick()
+      sendHeartbeats()
       if configuration.plantedBug != .keepsSilentLinks {
         peerDirectory.checkLinks { stalls.isStalled($0, now: now) }
       }
@@ -33,31 +41,26 @@ extension ReplicaHost {
     }
   }
 
-  /// Of so many heartbeats, a peer that shares no group gets one.
-  private static let slowFactor: UInt64 = 40
-
-  private func sendHeartbeats(to peers: [NodeID]) {
-    guard hasSparseHeartbeats else { return peers.forEach { sendHeartbeat(to: $0) } }
+  private func sendHeartbeats() {
+    guard hasSparseHeartbeats else { return peerDirectory.ids.forEach { sendHeartbeat(to: $0) } }
     var neighbours: Set<NodeID> = []
     for group in held {
       guard let schedule = replicas[group]?.core.schedule else { continue }
       for member in schedule.current.members { neighbours.insert(member.id) }
       for member in schedule.next?.members ?? [] { neighbours.insert(member.id) }
     }
-    for peer in peers {
+    for peer in peerDirectory.ids {
       let isSlow = !neighbours.contains(peer)
-      // A peer that expects a fast one must be told of the change at once.
-      let isDue = (peerDirectory.heartbeatCount + UInt64(peer.rawValue)) % Self.slowFactor == 0
-      if !isSlow || isDue || !peerDirectory.slowPeers.contains(peer) {
+      if !isSlow || peerDirectory.heartbeats.isSlowOneDue(for: peer) {
         sendHeartbeat(to: peer, isSlow: isSlow)
       }
     }
   }
 
   func sendHeartbeat(to peer: NodeID, isSlow: Bool = false) {
-    if isSlow { peerDirectory.slowPeers.insert(peer) } else { peerDirectory.slowPeers.remove(peer) }
+    peerDirectory.heartbeats.noteSent(to: peer, isSlow: isSlow)
     guard let output = output(to: peer) else { return }
-    let body = identity.takeIntroduction(for: peer)?.encoded ?? []
+    let body = founding.takeIntroduction(for: peer)
     var heartbeat = header(.pulse, group: 0, bodyByteCount: body.count)
     heartbeat.flags = Frames.acceptsWatchdog | (isSlow ? Frames.isSlowHeartbeat : 0)
     if usesBundles { heartbeat.flags |= Frames.answersPings }
@@ -74,23 +77,10 @@ extension ReplicaHost {
       received(introduction, from: peer, reactor: heartbeat.extra)
     }
     storage.note(folderGeneration: heartbeat.token, of: peer)
-    if heartbeat.flags & Frames.answersPings == 0 || configuration.plantedBug == .delayIsSkew {
-      // A build before the first release sends 0, which is ignored.
-      clock.hear(heartbeat.time, from: peer, at: reactor.clock)
-    } else if clock.overhear(heartbeat.time, from: peer, at: reactor.clock) {
-      peerDirectory.link(to: peer)?.ping()
-    }
-    peerDirectory.noteHeartbeat(from: peer, now: now)
     noteSignOfLife(of: peer)
-    if heartbeat.flags & Frames.isSlowHeartbeat != 0 {
-      peerDirectory.expect(peer, at: now + 2 * Self.slowFactor * configuration.timing.heartbeat)
-    }
+    peerDirectory.noteHeartbeat(
+      heartbeat, from: peer, now: now, ignoresDelay: configuration.plantedBug == .delayIsSkew)
     noteStalls(in: heartbeat, of: peer)
-    if heartbeat.flags & Frames.fromWatchdog == 0 {
-      peerDiskFaults.note(
-        DiskFault(heartbeatFlags: heartbeat.flags), of: peer, reactor: heartbeat.extra,
-        among: heartbeat.count)
-    }
   }
 
   /// Marks a peer as present until it times out. If it was absent, wakes the quiet groups, which
@@ -108,7 +98,7 @@ extension ReplicaHost {
     for peer in peerDirectory.missingToReport(now: now) {
       logger.notice("peer is unreachable", metadata: ["peer": "\(peer)"])
     }
-    guard let seconds = clock.errorToReport(at: reactor.now) else { return }
+    guard let seconds = peerDirectory.clock.errorToReport(at: reactor.now) else { return }
     logger.warning(
       "this node's clock is wrong, so the cluster's time is used instead; synchronize the clock",
       metadata: ["seconds.ahead": "\(seconds)"])

@@ -125,7 +125,7 @@ extension ReplicaHost {
         do {
           try propose(members: members, of: UInt32(group))
           // Logged once for all groups.
-          if readdedFolders.updateValue(incarnation, forKey: members[index].id) != incarnation {
+          if peerDirectory.noteReadded(members[index].id, withFolder: incarnation) {
             logger.notice(
               "peer lost its data folder; re-adding it to its groups",
               metadata: ["peer": "\(members[index].id)"])

@@ -17,8 +17,7 @@ extension ReplicaHost {
   ///
   /// Repeat the call while the peer is unreachable, or it is forgotten like any non-member.
   package func suggest(_ address: SocketAddress, for peer: NodeID) {
-    departures.cancel(peer)
-    peerDirectory[addressesOf: peer].reported = address
+    peerDirectory.suggest(address, for: peer)
     if peerDirectory.link(to: peer) == nil { connect(to: peer, at: address) }
   }
 
@@ -43,15 +42,11 @@ extension ReplicaHost: PeerHost {
 
   func sendProbe(on connection: ConnectionID) { reactor.sendProbe(on: connection, configuration) }
 
-  func heard(clock wall: UInt64, from peer: NodeID, since sentAt: Instant) {
-    clock.hear(wall, from: peer, since: sentAt, at: reactor.clock)
-  }
-
   func opened(_ peer: NodeID) {
     logger.debug("peer connected", metadata: ["peer": "\(peer)"])
     // The hello may be the peer's last message, and only a present peer can time out.
     noteSignOfLife(of: peer)
-    identity.linkOpened(to: peer)
+    founding.linkOpened(to: peer)
     sendHeartbeat(to: peer)
     // Origin and required version may have changed since the connection's first frame was written.
     if origin != nil && peerDirectory.origin(of: peer) != nil || compatibility.requiredVersion > 1 {
@@ -62,7 +57,7 @@ extension ReplicaHost: PeerHost {
 
   /// Tells the replicas that a peer's messages reach them now.
   func announceToGroups(_ peer: NodeID) {
-    guard foundingWait == nil, !identity.ignores(peer) else { return }
+    guard !founding.isWaiting, !founding.ignores(peer) else { return }
     for index in held {
       guard let replica = member(index), mayCount(sender(peer), replica) else { continue }
       replica.step(.connected(peer, incarnation: peerDirectory.incarnation(of: peer)))

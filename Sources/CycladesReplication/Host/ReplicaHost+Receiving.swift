@@ -51,7 +51,7 @@ extension ReplicaHost {
     let isKnown = group < replicas.count
     guard isKnown || configuration.mayAddGroups else { return refuseCorruptFrame(from: peer) }
     if peerDirectory.isForeign(peer), !Origin.isAllowedFromForeignNode(kind) { return true }
-    if identity.ignores(peer), kind != .hello, kind != .pulse { return true }
+    if founding.ignores(peer), kind != .hello, kind != .pulse { return true }
     guard isKnown else {
       if kind == .request || kind == .query {
         complete(.notLeader(leader: nil), to: peer, group: group)
@@ -112,10 +112,10 @@ extension ReplicaHost {
 
   private func deliver(_ message: Message, _ header: WireHeader, from sender: Sender) {
     let group = Int(header.group)
-    if foundingWait != nil {
+    if founding.isWaiting {
       // A leader shows that the cluster exists, although its release may send no introduction.
       guard header.kind == .heartbeat || header.kind == .accept else { return }
-      endFoundingWait()
+      founding.endWait()
     }
     guard let replica = member(group) ?? join(group, header) else { return }
     if mayCount(sender, replica) || isInquiry(header, of: sender.node, replica) {

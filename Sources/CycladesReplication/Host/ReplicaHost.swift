@@ -50,17 +50,11 @@ public final class ReplicaHost {
   package internal(set) var held: [Int] = []
   /// Where the application expects a group, if it has no replica here; empty if it does not know.
   package var expectedMembers: ((UInt32) -> [NodeID])?
-  /// Whether peers that share no group with this node get only slow heartbeats.
-  package var hasSparseHeartbeats = false
   /// Takes the broadcasts that begin with `marker`, in place of the delegate.
   package var noticeHandler: (marker: UInt8, handle: ([UInt8], NodeID) -> Void)?
   var forwarders: [RequestForwarder] = []
   private(set) var peerDirectory: PeerDirectory!
-  var identity: ClusterIdentity!
-  /// Set while this founder may not vote yet.
-  var foundingWait: FoundingWait?
-  var progressAtStart: UInt64 = 0
-  var clock: ClusterClock
+  private(set) var founding: ClusterFounding!
   var batching = AdaptiveBatching()
   /// By group: the node to send requests to when this node has no replica, or when the leader that
   /// the replica knows has redirected to another one.
@@ -71,10 +65,6 @@ public final class ReplicaHost {
   var hasNewWork = false
   /// Whether more records follow the one that is being handled.
   var isInsideBundle = false
-  /// The last incarnation with which each peer was re-added.
-  var readdedFolders: [NodeID: UInt64] = [:]
-  var departures = Departures()
-  var peerDiskFaults = PeerDiskFaults()
   var loggedDiskFault: DiskFault?
   private var poolReleaseAt: UInt64 = 0
   /// When peers are next checked for lost folders and departures.
@@ -127,7 +117,6 @@ public final class ReplicaHost {
     retired = RetiredMachines(on: reactor)
     stalls = StallTracker(configuration.timing)
     announcement = configuration.announcement
-    clock = ClusterClock(of: configuration.node)
     cluster = configuration.clusterHash
     newMachine = makeMachine
     folder = try DataFolder(configuration) { max(1, reactor.random()) }
@@ -209,7 +198,11 @@ public final class ReplicaHost {
         ])
     }
     noteRecovery(recovered.counts)
-    openIdentity()
+    founding = ClusterFounding(
+      configuration, stored: folder.identity, isBlank: folder.superblock.content.isBlank,
+      host: self, logger: logger, now: reactor.clock.nanoseconds)
+    // The next write of the superblock stores it, at the latest with the first promise.
+    folder.superblock.content.identity.founderFolders = founding.founders
     if let shared = configuration.bootID {
       bootID = shared
     } else {
@@ -285,7 +278,7 @@ public final class ReplicaHost {
     for peer in configuration.peers.keys.sorted() { setPeer(peer, configuration.peers[peer]!) }
     reactor.addTurnObserver(self)
     for index in replicas.indices { startReplica(index) }
-    if identity.hasLostFolder, !identity.own.hasVoted { joinRunningCluster() }
+    founding.start()
     tick()
   }
 

@@ -58,6 +58,7 @@ final class Snapshots: SnapshotWriterOwner {
   private var pulledUntil: [SnapshotID: UInt64] = [:]
   private var refreshes = SnapshotRefreshes()
   private var writer: SnapshotWriter?
+  private var writeBeganAt: UInt64 = 0
   /// Whether the last snapshot that was begun is of an app's large state.
   private var isStateLarge = false
   private var writeAgainAt: UInt64 = 0
@@ -92,7 +93,7 @@ final class Snapshots: SnapshotWriterOwner {
   private static let bytesAheadMax = 8 << 20
   /// How long a snapshot is kept after its last frame was pulled, or while the disk is short of space.
   private static let pullTimeout: UInt64 = 5_000_000_000
-  /// A shorter log is replayed, whatever the size of the state.
+  /// A shorter log is replayed, whatever the size of the state. It is divided among the groups.
   private static let replacedLogBytesMin = 1 << 20
   private static let garbageBytesMin = 1 << 20
   private static let measureInterval: UInt64 = 1_000_000_000
@@ -297,6 +298,7 @@ final class Snapshots: SnapshotWriterOwner {
       return notWritten(id, ReplicationError(.ioFailed, error))
     }
     waiting = []
+    writeBeganAt = now
     isStateLarge = replica.app?.isLarge() ?? false
     do {
       writer = try SnapshotWriter(
@@ -330,6 +332,7 @@ final class Snapshots: SnapshotWriterOwner {
       store(snapshot)
     }
     for peer in waiting.sorted() { offer(group, to: peer) }
+    refreshNext()
   }
 
   func notWritten(_ id: SnapshotID, _ error: ReplicationError) {
@@ -383,11 +386,13 @@ final class Snapshots: SnapshotWriterOwner {
   func offer(_ group: Int, to peer: NodeID, insteadOfLogFrom slot: Slot, now: UInt64) -> Bool {
     guard let stateBytes = host.replica(group)?.machine.snapshotByteCount else { return false }
     let logBytes = host.log.index[group].byteCount(after: max(1, slot) - 1)
-    guard logBytes > 2 * stateBytes + Self.replacedLogBytesMin else { return false }
+    guard logBytes * host.held.count > Self.replacedLogBytesMin,
+      SnapshotRefreshes.pays(newBytes: stateBytes, insteadOf: logBytes)
+    else { return false }
     let usable = stored[group].flatMap { $0.slot >= slot && host.mayShare($0) ? $0 : nil }
     let storedCost = usable.map(cost) ?? .max
     if refresh(group, for: peer, insteadOf: min(logBytes, storedCost), now: now) { return true }
-    guard storedCost < logBytes / 2 else { return false }
+    guard storedCost < logBytes else { return false }
     offer(group, to: peer)
     return true
   }
@@ -407,7 +412,10 @@ final class Snapshots: SnapshotWriterOwner {
     else { return false }
     if writer?.id.group != UInt32(group) {
       guard !space.isShort, !isExporting(group), now >= writeAgainAt else { return false }
-      switch refreshes.verdict(for: group, isWriterBusy: writer != nil, now: now) {
+      let request = SnapshotRefreshes.Request(group: group, peer: peer)
+      switch refreshes.verdict(
+        for: request, writingSince: writer.map { _ in writeBeganAt }, now: now)
+      {
       case .write: write(group, now)
       case .wait: return true
       case .skip: return false
@@ -415,6 +423,17 @@ final class Snapshots: SnapshotWriterOwner {
     }
     if writer != nil { waiting.insert(peer) }
     return writer != nil
+  }
+
+  /// Begins the snapshot for which a peer has waited longest. A peer that gets none asks again.
+  private func refreshNext() {
+    while writer == nil, let request = refreshes.takeNext() {
+      guard let applied = host.replica(request.group)?.core.applied,
+        applied > stored[request.group]?.slot ?? 0
+      else { continue }
+      _ = refresh(
+        request.group, for: request.peer, insteadOf: .max, now: host.reactor.now.nanoseconds)
+    }
   }
 
   private func serve(_ header: WireHeader, to peer: NodeID) {

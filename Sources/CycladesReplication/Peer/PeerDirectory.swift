@@ -2,7 +2,7 @@ import CycladesPaxos
 import CycladesTransport
 
 /// Everything that a host knows about its peers in memory: connections, addresses, the content of
-/// their handshakes, and which of them are alive.
+/// their handshakes, their clocks and disks, and which of them are alive.
 ///
 /// The directory only keeps the state. The host decides what follows from it, and keeps the durable
 /// part (incarnations and boot records) in the superblock.
@@ -12,6 +12,8 @@ final class PeerDirectory {
     var addresses = PeerAddresses()
     var announcement: [UInt8]?
     var duplicate: Duplicate?
+    /// The last incarnation with which a group has re-added it.
+    var readdedFolder: UInt64?
   }
 
   /// A second process that claimed a peer's node ID while the first seemed to be alive.
@@ -36,10 +38,10 @@ final class PeerDirectory {
   private var missing = MissingPeers()
   private var transfers: TransferProgress
   private let ownAddress: SocketAddress?
-  private var heartbeatAt: UInt64 = 0
-  private(set) var heartbeatCount: UInt64 = 0
-  /// The peers whose last heartbeat from this host was a slow one.
-  var slowPeers: Set<NodeID> = []
+  private var departures = Departures()
+  private var reportedFaults = PeerDiskFaults()
+  var heartbeats: HeartbeatSchedule
+  var clock: ClusterClock
 
   /// - Parameter ownAddress: The address at which peers reach this node.
   init(timing: Timing, ownAddress: SocketAddress?, host: any PeerHost) {
@@ -48,6 +50,8 @@ final class PeerDirectory {
     listener = PeerListener(host: host)
     presence = Presence(timing)
     transfers = TransferProgress(timeout: timing.electionTimeout)
+    heartbeats = HeartbeatSchedule(interval: timing.heartbeat)
+    clock = ClusterClock(of: host.node)
     listener.directory = self
   }
 
@@ -74,9 +78,7 @@ final class PeerDirectory {
   func connect(to peer: NodeID, at address: SocketAddress) {
     if links[peer]?.address == address { return }
     links[peer]?.stop(flush: false)
-    let link = PeerLink(peer, address, ownAddress: ownAddress, host: host) { [unowned self] in
-      self[addressesOf: peer]
-    }
+    let link = PeerLink(peer, address, ownAddress: ownAddress, host: host, directory: self)
     links[peer] = link
     link.dial()
   }
@@ -86,7 +88,7 @@ final class PeerDirectory {
     for peer in ids {
       let evidence = PeerLink.Evidence(
         isSilent: silent.contains(peer), isStalled: isStalled(peer),
-        isDistant: slowPeers.contains(peer))
+        isDistant: heartbeats.isSlow(peer))
       links[peer]?.check(evidence) { ids.compactMap { $0 == peer ? nil : links[$0]?.asRelay } }
     }
   }
@@ -121,7 +123,9 @@ final class PeerDirectory {
       transfers.forget(peer)
       setOrigin(nil, of: peer, isForeign: false)
       silent.remove(peer)
-      slowPeers.remove(peer)
+      heartbeats.forget(peer)
+      clock.forget(peer)
+      departures.cancel(peer)
       _ = missing.remove(peer)
     }
   }
@@ -176,8 +180,15 @@ final class PeerDirectory {
     set { details[peer, default: Details()].addresses = newValue }
   }
 
+  /// Records where other nodes have last seen a peer, which delays its departure.
+  func suggest(_ address: SocketAddress, for peer: NodeID) {
+    departures.cancel(peer)
+    self[addressesOf: peer].reported = address
+  }
+
   /// Records an accepted hello at `now`, in nanoseconds.
   func noteHello(of peer: PeerIdentity, _ compatibility: Compatibility, now: UInt64) {
+    departures.cancel(peer.node)
     handshakes.note(
       peer.node, peer.incarnation, bootNumber: peer.bootNumber, compatibility, now: now)
   }
@@ -199,6 +210,26 @@ final class PeerDirectory {
   func replacementFolder(of member: Member, now: UInt64) -> UInt64? {
     handshakes.replacement(of: member, now: now)
   }
+
+  /// Records that a group has re-added a peer; true if it is the first to do so with this folder.
+  func noteReadded(_ peer: NodeID, withFolder incarnation: UInt64) -> Bool {
+    exchange(&details[peer, default: Details()].readdedFolder, with: incarnation) != incarnation
+  }
+
+  // MARK: Departures
+
+  /// The peers that are neither connected nor heard from, and whose address was not set.
+  ///
+  /// - Parameter stored: Further candidates, which the data folder names.
+  func gone(including stored: Set<NodeID>) -> Set<NodeID> {
+    stored.union(ids).subtracting(present)
+      .filter { !isConnected($0) && self[addressesOf: $0].configured == nil }
+  }
+
+  /// See `Departures.check`.
+  func departuresDue(gone: Set<NodeID>) -> Set<NodeID> { departures.check(gone: gone) }
+
+  func isDeparting(_ peer: NodeID) -> Bool { departures.contains(peer) }
 
   // MARK: Origins
 
@@ -249,19 +280,32 @@ final class PeerDirectory {
     isConnected(peer) && !silent.contains(peer) && !foreign.contains(peer)
   }
 
-  /// The peers to send a heartbeat to, once per `interval`; `nil` in between.
-  func heartbeatsDue(now: UInt64, interval: UInt64) -> [NodeID]? {
-    guard now >= heartbeatAt else { return nil }
-    heartbeatAt = now + interval
-    heartbeatCount += 1
-    return ids
+  /// Records what a heartbeat says of its sender's clock, disk and next heartbeat.
+  ///
+  /// - Parameter ignoresDelay: A planted bug.
+  func noteHeartbeat(
+    _ heartbeat: WireHeader, from peer: NodeID, now: UInt64, ignoresDelay: Bool = false
+  ) {
+    if heartbeat.flags & Frames.answersPings == 0 || ignoresDelay {
+      // A build before the first release sends 0, which is ignored.
+      clock.hear(heartbeat.time, from: peer, at: host.reactor.clock)
+    } else if clock.overhear(heartbeat.time, from: peer, at: host.reactor.clock) {
+      links[peer]?.ping()
+    }
+    // A duplicate's original is still running. Reading a dictionary is much cheaper than opening it
+    // for a change.
+    if details[peer]?.duplicate != nil { details[peer]?.duplicate?.originalHeardAt = now }
+    if heartbeat.flags & Frames.isSlowHeartbeat != 0 {
+      _ = presence.hear(peer, now: now + 2 * heartbeats.slowInterval)
+    }
+    guard heartbeat.flags & Frames.fromWatchdog == 0 else { return }
+    reportedFaults.note(
+      DiskFault(heartbeatFlags: heartbeat.flags), of: peer, reactor: heartbeat.extra,
+      among: heartbeat.count)
   }
 
-  /// Records a heartbeat as evidence that a duplicate's original is still running.
-  func noteHeartbeat(from peer: NodeID, now: UInt64) {
-    // Reading a dictionary is much cheaper than opening it for a change.
-    if details[peer]?.duplicate != nil { details[peer]?.duplicate?.originalHeardAt = now }
-  }
+  /// What is wrong with the disks of the connected peers.
+  var diskFaults: [NodeID: DiskFault] { reportedFaults.worst.filter { isConnected($0.key) } }
 
   /// What a sign of life changed.
   enum Arrival {
@@ -275,9 +319,6 @@ final class PeerDirectory {
     silent.remove(peer)
     return .returned(wasReportedMissing: missing.remove(peer))
   }
-
-  /// Starts a peer's timeout only at a later time.
-  func expect(_ peer: NodeID, at time: UInt64) { _ = presence.hear(peer, now: time) }
 
   /// Excludes time in which a peer could not be heard from its timeout.
   func discount(_ duration: UInt64, of peer: NodeID, now: UInt64) {

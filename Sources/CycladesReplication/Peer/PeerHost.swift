@@ -25,8 +25,6 @@ protocol PeerHost: AnyObject {
   func acceptHello(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal>
   /// The process that a connection's first frame names, if that frame is from a watchdog.
   func acceptWatchdog(_ frame: Bytes) -> PeerIdentity?
-  /// Takes a peer's wall clock, which it has read between `sentAt` and now.
-  func heard(clock wall: UInt64, from peer: NodeID, since sentAt: Instant)
   func opened(_ peer: NodeID)
   func lost(_ peer: NodeID)
   /// The peer was up and its machine now refuses connections, so its process has exited.

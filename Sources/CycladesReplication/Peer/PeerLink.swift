@@ -13,8 +13,7 @@ final class PeerLink: Endpoint {
   /// The address that is currently dialled.
   private(set) var address: SocketAddress
   private unowned let host: any PeerHost
-  /// The peer's known addresses.
-  private let addresses: () -> PeerAddresses
+  private unowned let directory: PeerDirectory
   private let ownAddress: SocketAddress?
   /// The node that the connection leads through, and the one for the next dial.
   private(set) var relay: Relay?
@@ -72,13 +71,13 @@ final class PeerLink: Endpoint {
   /// - Parameter ownAddress: This node's, which is never dialled.
   init(
     _ peer: NodeID, _ address: SocketAddress, ownAddress: SocketAddress?, host: any PeerHost,
-    addresses: @escaping () -> PeerAddresses
+    directory: PeerDirectory
   ) {
     self.peer = peer
     self.address = address
     self.ownAddress = ownAddress
     self.host = host
-    self.addresses = addresses
+    self.directory = directory
     finder = PathFinder(peer, host: host)
     transfers = BulkLane(.transfers, to: peer, host: host)
     messages = BulkLane(.messages, to: peer, host: host)
@@ -88,7 +87,7 @@ final class PeerLink: Endpoint {
   func dial() {
     guard !isStopped, connection == nil else { return }
     relay = nextRelay.take()
-    let known = addresses()
+    let known = directory[addressesOf: peer]
     if relay == nil, host.reactor.now - lostAt > PeerLink.searchDelay {
       let next = known.next(after: address, own: ownAddress)
       // A refused connection at another address does not show that the peer is dead.
@@ -190,7 +189,7 @@ final class PeerLink: Endpoint {
       if header.kind == .bundle { output.usesBundles = host.usesBundles }
       guard let sentAt = pings?.sentAt, pings?.accept(header) == true else { return }
       output.noteClock(header.chain, at: host.reactor.clock)
-      return host.heard(clock: header.time, from: peer, since: sentAt)
+      return directory.clock.hear(header.time, from: peer, since: sentAt, at: host.reactor.clock)
     }
     switch host.acceptHello(frame) {
     case .success where isStopped: return  // It listens somewhere else now.

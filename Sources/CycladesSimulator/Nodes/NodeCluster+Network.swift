@@ -6,11 +6,12 @@ import CycladesTransport
 extension NodeCluster {
   /// A short run of three founders and no other faults, which precedes the main run of some seeds.
   enum Prelude {
-    case lateAndWipedFounders, slowCatchUp
+    case lateAndWipedFounders, forgottenConnections, slowCatchUp
 
     init?(seed: UInt64) {
       switch seed % 7 {
       case 1: self = .lateAndWipedFounders
+      case 2: self = .forgottenConnections
       case 4: self = .slowCatchUp
       default: return nil
       }
@@ -20,6 +21,7 @@ extension NodeCluster {
   func run(_ prelude: Prelude) -> NodeSimulationReport {
     switch prelude {
     case .lateAndWipedFounders: foundTwice()
+    case .forgottenConnections: forgetConnections()
     case .slowCatchUp: catchUpOnSlowLinks()
     }
     return report()
@@ -88,6 +90,20 @@ extension NodeCluster {
     }
     if keyCount(on: survivor) < count {
       fail(.durability, "node \(survivor + 1) has given up its keys to a second cluster")
+    }
+  }
+
+  /// A firewall drops all connections between the nodes without a word.
+  private func forgetConnections() {
+    let order = Array(0..<3).shuffled(using: &random)
+    write(1, of: 1, on: order)
+    drive(until: world.now + .milliseconds(random.uniform(0...2_000)))
+    note("all connections between the nodes fall silent")
+    for index in 0..<3 { world.forget(index, (index + 1) % 3) }
+    let start = world.now
+    write(2, of: 1, on: order)
+    if failure == nil, world.now - start > .seconds(6) {
+      fail(.liveness, "writes resumed \(world.now - start) after the connections fell silent")
     }
   }
 
