@@ -23,6 +23,21 @@ struct PeerLinkTests {
     try trio.stop()
   }
 
+  @Test("commands that arrive one by one are batched on a long link", arguments: [0, 2])
+  func longLink(origin: Int) throws {
+    var options = World.Options(seed: 1, hosts: 3)
+    options.latency = (.milliseconds(15), .microseconds(100))
+    let trio = try Trio(options, isFounded: false)
+    try trio.run(for: .seconds(6))
+    for _ in 0..<2000 {
+      trio.submit(at: origin)
+      try trio.run(for: .microseconds(500))
+    }
+    try trio.run(for: .milliseconds(300))
+    #expect(trio.times.count == 2000 && trio.times.allSatisfy { $0 < .milliseconds(300) })
+    try trio.stop()
+  }
+
   @Test("a paused peer keeps its connections, and gets what was sent meanwhile")
   func paused() throws {
     let trio = try Trio(World.Options(seed: 1, hosts: 3))

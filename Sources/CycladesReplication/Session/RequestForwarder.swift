@@ -94,6 +94,8 @@ final class RequestForwarder {
   private static let recheckInterval: UInt64 = 1_000_000
   /// The backoff after a not-leader response, in nanoseconds.
   private static let backoff: UInt64 = 5_000_000
+  /// How long a batch grows behind a queued request, in nanoseconds. Its timeout has not begun yet.
+  private static let holdMax: UInt64 = 50_000_000
   static let prefix = WireHeader.byteCount + RequestHeader.byteCount
 
   init(group: Int, node: NodeID, limits: HostLimits, host: any ForwarderHost) {
@@ -204,7 +206,7 @@ final class RequestForwarder {
   /// - Parameter isBatching: Whether to hold commands back for a larger group commit. Queries are
   ///   never held for that.
   func dispatch(isBatching: Bool, now: UInt64) {
-    let hasWrites = !isBatching && !openWrites.value.isEmpty
+    let hasWrites = !isBatching && !openWrites.value.isEmpty && !isBackedUp(now)
     let hasReads = !openReads.value.isEmpty
     if !hasWrites, !hasReads, now < recheckAt { return }
     if hasWrites { sealWrites() }
@@ -224,6 +226,7 @@ final class RequestForwarder {
       guard transmit(&request, to: route, now: now) else { return waiting.prepend(request) }
       nextSequence += 1
       inFlight.append(request)
+      if waiting.isEmpty, !openWrites.value.isEmpty { host.scheduleIteration() }
     }
     // Requests are withdrawn in the order they were sent, so checking the first is enough.
     if !inFlight.isEmpty, inFlight[0].isWithdrawn { return }
@@ -239,6 +242,13 @@ final class RequestForwarder {
       }
     }
     if waiting.isEmpty { recheckAt = now &+ RequestForwarder.recheckInterval }
+  }
+
+  /// Whether a recent request waits for room in flight, so that the open batch should keep growing.
+  /// Otherwise a long link would carry only one command per request.
+  private func isBackedUp(_ now: UInt64) -> Bool {
+    guard !waiting.isEmpty, !inFlight.isEmpty else { return false }
+    return waiting[waiting.count - 1].timer.sinceSubmitted(now) < Self.holdMax
   }
 
   /// Resends everything in flight, in order, if the leader changed or a reply is overdue; false if

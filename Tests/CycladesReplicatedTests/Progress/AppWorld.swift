@@ -227,6 +227,24 @@ final class AppWorld: @unchecked Sendable {
     }
   }
 
+  func breakLink(_ a: NodeID, _ b: NodeID) {
+    world.block(from: Int(a.rawValue), to: Int(b.rawValue), true)
+    world.block(from: Int(b.rawValue), to: Int(a.rawValue), true)
+  }
+
+  func limitLinks(to node: NodeID, bytesPerSecond: Int?) {
+    for other in 1..<Self.hostCount {
+      world.limit(from: other, to: Int(node.rawValue), bytesPerSecond: bytesPerSecond)
+    }
+  }
+
+  /// Silently drops all present connections, also the client's.
+  func forgetConnections() {
+    for a in 0..<Self.hostCount {
+      for b in 0..<a { world.forget(a, b) }
+    }
+  }
+
   // MARK: Time
 
   /// Runs a task in virtual time. An error of it is a violation.

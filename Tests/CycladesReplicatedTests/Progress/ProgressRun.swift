@@ -9,7 +9,9 @@ import CycladesState
 ///
 /// Unchecked like `AppWorld`.
 final class ProgressRun: @unchecked Sendable {
-  private enum Fault: CaseIterable { case pause, partition, kill, powerCut }
+  private enum Fault: CaseIterable {
+    case pause, partition, kill, powerCut, slowLinks, brokenLink, forgottenConnections
+  }
 
   private let world: AppWorld
   private let founders: [NodeID]
@@ -97,8 +99,14 @@ final class ProgressRun: @unchecked Sendable {
       case .pause: world.paused.insert(node)
       case .partition: world.isolate(node)
       case .kill, .powerCut: world.crash(node, isSilent: fault == .powerCut)
+      case .slowLinks: world.limitLinks(to: node, bytesPerSecond: pick([20_000, 100_000]))
+      case .brokenLink: world.breakLink(node, pick(healthy))
+      case .forgottenConnections: break
       }
     }
+    if fault == .forgottenConnections { world.forgetConnections() }
+    // These faults must stop no node at all.
+    if fault == .brokenLink || fault == .forgottenConnections { minority = [] }
     call()
     let isLong = random.next() % 16 == 0
     try world.run(for: .milliseconds(isLong ? 15_000 : pick([50, 700, 1500])))
@@ -108,8 +116,9 @@ final class ProgressRun: @unchecked Sendable {
 
   private func heal() throws {
     world.paused = []
-    for node in minority {
+    for node in founders {
       world.isolate(node, false)
+      world.limitLinks(to: node, bytesPerSecond: nil)
       if world.nodes[node] == nil { try world.start(node, founders: founders) }
     }
     minority = []
