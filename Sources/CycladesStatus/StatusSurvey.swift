@@ -67,6 +67,9 @@ extension StatusReport {
       nodes[index].isConnected = false
     }
     setLags(reports.map { $0.nodes.reduce(into: [:]) { $0[$1.id] = $1.lagBytes } })
+    for report in reports {
+      setBrokenLinks(of: report.node, report.nodes.flatMap { $0.brokenLinks ?? [] })
+    }
     waits = correctedWaits
   }
 }

@@ -127,6 +127,19 @@ struct PeerLinkTests {
     try trio.stop()
   }
 
+  @Test("no broadcast is lost to a connection that was forgotten while it was idle")
+  func idleLane() throws {
+    let trio = try Trio(World.Options(seed: 1, hosts: 3))
+    for _ in 0..<2 {
+      trio.hosts[0].stream(bytes(2).rawSpan) { $0 == 2 }
+      try trio.run(for: .seconds(1))
+      trio.world.forget(0, 1)
+      try trio.run(for: .seconds(8))
+    }
+    #expect(trio.notices == 2)
+    try trio.stop()
+  }
+
   @Test(
     "heartbeats that have waited in a queue are no skew", arguments: [nil, HostBug.delayIsSkew])
   func delay(bug: HostBug?) throws {

@@ -12,6 +12,7 @@ import time
 import unittest
 import urllib.error
 import urllib.request
+from pathlib import Path
 
 import redis
 from harness import Processes, wait_for
@@ -111,7 +112,12 @@ class OneShard(LabTest):
             LAB.cut(machine, [other])
             self.await_service(LAB.machines)
             wait_for(lambda: all(probe(each, "/readyz") == 200 for each in LAB.machines), "readiness", 10)
+            wait_for(lambda: all(probe(each, "/restartz") == 503 for each in LAB.machines), "the warning", 10)
+            check = [CYCLADES, "status", "--check", "--all-nodes", f"--connect={host(6 - machine - other)}:7101"]
+            result = subprocess.run(check, capture_output=True, text=True, timeout=60, check=False)
+            self.assertIn("broken links", result.stderr)
             LAB.heal()
+        wait_for(lambda: all(probe(each, "/restartz") == 200 for each in LAB.machines), "direct links", 30)
 
     def test_a_withdrawn_write_stays_withdrawn(self):
         self.found()
@@ -223,10 +229,29 @@ class OneShard(LabTest):
         self.assertEqual(wait_for(lambda: self.client(1).get("treasure"), ignoring=redis.RedisError), b"gold")
 
     def test_an_existing_cluster_is_not_founded(self):
-        self.start(2, 3, flags=["--cluster-state=existing"])
+        self.start(2, 3, flags=["--cluster-state=existing", "--founding-wait=2"])
         for node in self.nodes.values():
             self.assertNotEqual(node.wait(60), 0)
             self.assertIn("may not found a cluster", node.log.read_text())
+
+    def test_an_empty_node_waits_for_the_existing_cluster(self):
+        self.found()
+        self.client(1).set("treasure", "gold")
+        self.kill(*LAB.machines)
+        shutil.rmtree(self.processes.folder / "3")
+        self.start(3, flags=["--cluster-state=existing"])
+        wait_for(lambda: "waiting for a node of the existing" in self.nodes[3].log.read_text(), "the notice")
+        self.start(1, 2)
+        self.assertEqual(wait_for(lambda: self.client(3).get("treasure"), ignoring=redis.RedisError), b"gold")
+
+    def test_a_mistyped_name_is_not_stored(self):
+        self.start(1, 2, flags=["--founding-wait=1"])
+        self.await_service([1, 2], 60)
+        self.start(3, flags=["--cluster=typo"])
+        self.assertNotEqual(self.nodes[3].wait(60), 0)
+        self.assertIn("check --cluster", self.nodes[3].log.read_text())
+        self.start(3)
+        self.await_service([3])
 
 
 class SixteenShards(OneShard):
@@ -267,6 +292,16 @@ class Actors(LabTest):
         bank.await_transfers(20)
         LAB.heal()
         print(bank.check())
+
+    def test_a_certificate_for_another_host_is_explained(self):
+        folder = self.processes.folder
+        subprocess.run([Path(__file__).parent.parent / "certificates.sh", folder], check=True, capture_output=True)
+        variables = {"CLUSTER": "bank", "PEERS": f"1={host(1)}:7201", "NODE": "1", "DATA": "1",
+                     "TLS_CERTIFICATE": "node.pem", "TLS_KEY": "node.key", "TLS_ROOTS": "roots.pem"}
+        environment = os.environ | {f"CYCLADES_{name}": value for name, value in variables.items()}
+        node = self.processes.start(*on(1), WORKER, "node", "-", "-", "-", cwd=folder, env=environment)
+        wait_for(lambda: "issue one for its host" in node.log.read_text(), "the error")
+        self.assertIn(f"host={host(1)}", node.log.read_text())
 
 
 class Jobs(LabTest):

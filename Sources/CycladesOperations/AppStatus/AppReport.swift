@@ -69,6 +69,8 @@ extension ClusterSurvey {
       report.nodes[index].isDiskFull = samples[report.nodes[index].id]?.figures.isDiskFull
     }
     report.setLags(samples.values.compactMap(\.lagBytes))
+    for (node, sample) in samples { report.setBrokenLinks(of: node, sample.relayedPeers ?? []) }
+    report.uptimeSeconds = samples[report.node]?.figures.uptimeSeconds ?? 0
     self.init(report, replicas: samples.mapValues(\.replicas), older: view.older)
   }
 }

@@ -12,6 +12,7 @@ struct AppSample: Codable, Sendable {
   var actors: [UInt32: AppStatus.Actors]?
   /// By node; see `ReplicaHost.lagBytes`.
   var lagBytes: [UInt32: Int]?
+  var relayedPeers: [UInt32]?
 }
 
 /// What an app's node knows without asking the others. Its reactors only copy their figures.
@@ -22,6 +23,7 @@ struct LocalView: Sendable {
     let log: LogStatus
     let diskFaults: [NodeID: DiskFault]
     let lagBytes: [NodeID: Int]
+    let relayedPeers: [UInt32]
     var planned: [UInt32: [UInt32]] = [:]
     var appVersions: [UInt32: Int] = [:]
 
@@ -31,6 +33,7 @@ struct LocalView: Sendable {
       log = host.logStatus
       diskFaults = host.diskFaults
       lagBytes = host.lagBytes
+      relayedPeers = host.relayedPeers
       for group in groups {
         planned[group.id] = map?.voters(of: group.id).map(\.rawValue)
         appVersions[group.id] = (host.appMachine(of: group.id) as? any AppMachine)?.appVersion
@@ -132,7 +135,7 @@ struct LocalView: Sendable {
       appVersions: parts.reduce(into: [:]) { $0.merge($1.appVersions) { $1 } },
       lagBytes: parts.flatMap(\.lagBytes).reduce(into: [:]) {
         $0[$1.key.rawValue, default: 0] += $1.value
-      } as [UInt32: Int])
+      } as [UInt32: Int], relayedPeers: parts.flatMap(\.relayedPeers))
   }
 
   /// The waits of a report of this node, and those of its join and of an upgrade.

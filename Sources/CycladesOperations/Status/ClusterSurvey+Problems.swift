@@ -60,6 +60,12 @@ extension ClusterSurvey {
       .warning, "Shard",
       shards.filter { spareVotes($0) == 0 && $0.members.contains(where: down.contains) }.map(\.id),
       "is", "are", "one failure away from losing the quorum. Do not stop another node.")
+    if let links = report.brokenLinks {
+      problems.append(
+        Problem(
+          .warning,
+          "These links are broken, and other nodes relay them: \(links). Do not stop a node."))
+    }
     add(
       .warning, "Node", nodes.filter { state(of: $0) == "silent" }.map(\.id), "is", "are",
       "connected but slow to answer. Look for a long command or an overloaded machine.")

@@ -9,6 +9,8 @@ package struct ClusterSurvey {
   /// A replica that trails by more entries is catching up. Samples are not simultaneous, so a busy
   /// one always seems to trail by some.
   static let lagMax = 1000
+  /// A node that has run for fewer seconds may not have reached all its peers yet.
+  private static let connectingSeconds = 5
 
   /// - Parameters:
   ///   - report: With the lags that all leaders report.
@@ -102,7 +104,8 @@ package struct ClusterSurvey {
   }
 
   /// Whether the reporting node has caught up, and votes wherever it is planned to. A node that lost
-  /// its data folder takes itself for a voter, so only leaders can tell.
+  /// its data folder takes itself for a voter, so only leaders can tell. It does not wait for a shard
+  /// that has too few nodes for a quorum.
   ///
   /// - Parameter onMap: Whether it should have a replica of the cluster map.
   package func isVoting(onMap: Bool) -> Bool {
@@ -120,8 +123,13 @@ package struct ClusterSurvey {
       isMember(of: map, presumed: report.mapLeader)
       && ownMap?.applied ?? -1 >= best[map]?.view.commit ?? 0
     guard isCurrent || !onMap, !isBehind(own) else { return false }
+    func hasNoQuorum(_ shard: StatusReport.Shard) -> Bool {
+      report.uptimeSeconds >= Self.connectingSeconds && best[shard.id]?.view.ledRound == nil
+        && spareVotes(shard) < 0
+    }
     return (report.shards + (report.spares ?? [])).allSatisfy {
       $0.planned?.contains(own) == false || isMember(of: $0.id, presumed: $0.leader)
+        || hasNoQuorum($0)
     }
   }
 }

@@ -22,9 +22,16 @@ extension StatusReport {
       away.isEmpty ? nil : "out of reach: node \(list(away))",
       voteless.isEmpty ? nil : "without a vote yet: node \(list(voteless))",
       lags.isEmpty ? nil : "catching up: \(lags.joined(separator: ", "))",
+      brokenLinks.map { "broken links, which depend on a third node: \($0)" },
       diskFaults,
       full.isEmpty ? nil : "disk almost full: node \(list(full)) (make room there, or stop it)",
     ].compactMap { $0 }
+  }
+
+  /// The links that are relayed, in words; `nil` if there are none.
+  var brokenLinks: String? {
+    let links = nodes.flatMap { node in (node.brokenLinks ?? []).map { "\(node.id) to \($0)" } }
+    return links.isEmpty ? nil : links.joined(separator: ", ")
   }
 
   private var diskFaults: String? {
@@ -39,6 +46,13 @@ extension StatusReport {
       let sum = parts.reduce(0) { $0 &+ ($1[id] ?? 0) }
       nodes[index].lagBytes = sum > 0 ? sum : nil
     }
+  }
+
+  /// Records the peers that a node's reactors reach only through a relay.
+  package mutating func setBrokenLinks(of node: UInt32, _ peers: [UInt32]) {
+    guard let index = nodes.firstIndex(where: { $0.id == node }) else { return }
+    let members = nodes.map(\.id).filter(peers.contains)
+    nodes[index].brokenLinks = members.isEmpty ? nil : members
   }
 
   private func list(_ numbers: [UInt32]) -> String {

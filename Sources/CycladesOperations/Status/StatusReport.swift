@@ -34,6 +34,9 @@ public struct StatusReport: Codable, Sendable, Equatable {
     /// The bytes that it lacks while it catches up; `nil` if it keeps up. A single node reports only
     /// the shards that it leads.
     public var lagBytes: Int?
+    /// The nodes that it reaches only through a third; `nil` if there are none. A single node reports
+    /// only its own.
+    public var brokenLinks: [UInt32]?
 
     package init(
       id: UInt32, peerAddress: String, weight: UInt32, isDraining: Bool, isAway: Bool? = nil,

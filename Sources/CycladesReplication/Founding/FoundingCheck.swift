@@ -38,17 +38,44 @@ package struct FoundingCheck: Sendable {
   package func mustJoin(reactor: ReactorConfiguration, logger: Logger)
     async throws(ReplicationError) -> Bool
   {
+    let failures = ProbeFailures()
     let answers = try await host.probe(
-      names: names, timeouts(reactor), reactor: reactor, logger: logger)
+      names: names, timeouts(reactor), reactor: reactor, logger: logger, onFailure: failures.note)
+    failures.log(except: answers, to: logger)
     return try verdict(answers, logger).get()
   }
 
-  /// The same for a caller that may block.
+  /// The same for a caller that may block. If it may not found the cluster, it waits for a running peer
+  /// until the founding wait ends.
   package func mustJoinBlocking(reactor: ReactorConfiguration, logger: Logger)
     throws(ReplicationError) -> Bool
   {
-    let answers = try host.probeBlocking(names: names, timeouts(reactor), reactor, logger)
-    return try verdict(answers, logger).get()
+    let deadline = ContinuousClock.now + (host.mayFound ? .zero : host.foundingWait)
+    var hasReported = false
+    while true {
+      let failures = ProbeFailures()
+      let answers = try host.probeBlocking(
+        names: names, timeouts(reactor), reactor, logger, onFailure: failures.note)
+      if let error = wrongName(failures.otherClusters, answers) { throw error }
+      if !hasReported { failures.log(except: answers, to: logger) }
+      if answers.values.contains(where: \.isRunning) || .now >= deadline {
+        return try verdict(answers, logger).get()
+      }
+      if !exchange(&hasReported, with: true) {
+        logger.notice("the data folder is empty; waiting for a node of the existing cluster")
+      }
+      usleep(500_000)
+    }
+  }
+
+  /// The error if a majority of the founders has another cluster name, and none has this one.
+  private func wrongName(_ others: [NodeID], _ answers: [NodeID: Founding]) -> ReplicationError? {
+    guard answers.isEmpty, 2 * others.count > host.recordedFounders.count else { return nil }
+    return ReplicationError(
+      .badConfiguration,
+      "node \(host.node) has an empty data folder, and nodes \(others) run a cluster that is not "
+        + "named \"\(host.cluster)\" (not done: no cluster was founded); check --cluster and --peers"
+    )
   }
 
   /// The same on a reactor that exists, as in a simulation.
@@ -203,10 +230,10 @@ extension HostConfiguration {
 
   fileprivate func probe(
     names: [NodeID: String], _ timeouts: FoundingProbe.Timeouts, reactor: ReactorConfiguration,
-    logger: Logger
+    logger: Logger, onFailure: (@Sendable (NodeID, FoundingProbe.Failure) -> Void)? = nil
   ) async throws(ReplicationError) -> [NodeID: Founding] {
     let (results, result) = AsyncStream.makeStream(of: [NodeID: Founding].self)
-    let thread = try startProbe(names: names, timeouts, reactor, logger) {
+    let thread = try startProbe(names: names, timeouts, reactor, logger, onFailure: onFailure) {
       result.yield($0)
     }
     let found = await results.first { _ in true }

@@ -70,6 +70,9 @@ extension ReplicaHost {
   /// The IDs of the connected ``peers``, in ascending order.
   package var connectedPeers: [NodeID] { peerDirectory.connected }
 
+  /// The connected peers that are reached only through another node.
+  package var relayedPeers: [UInt32] { peerDirectory.relayed.map(\.rawValue) }
+
   /// The current state of the log and the snapshots.
   public var logStatus: LogStatus {
     LogStatus(

@@ -276,6 +276,9 @@ public final class ReplicaHost {
       throw ReplicationError(.ioFailed, "\(error)")
     }
     for peer in configuration.peers.keys.sorted() { setPeer(peer, configuration.peers[peer]!) }
+    if configuration.share.index == 0, let own = configuration.peers[node] {
+      CertificateCheck.start(at: own, reactor: reactor, logger: logger)
+    }
     reactor.addTurnObserver(self)
     for index in replicas.indices { startReplica(index) }
     founding.start()

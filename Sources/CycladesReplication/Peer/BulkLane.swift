@@ -1,5 +1,6 @@
 import CycladesPaxos
 import CycladesTransport
+import Logging
 
 /// A further connection to a peer, for traffic that must not delay heartbeats, votes and entries.
 ///
@@ -76,8 +77,12 @@ final class BulkLane: Endpoint {
   ///
   /// - Parameter isPeerAnswering: Whether the peer answers the pings of its link.
   func check(isPeerAnswering: Bool, linkRelay: Relay?) {
-    guard let connection, let isPending = pings?.isPending else { return }
-    if !isPending, isUnconfirmed {
+    guard let connection, let isPending = pings?.isPending, let sentAt = pings?.sentAt else {
+      return
+    }
+    // Nothing repeats a message, so a firewall must not forget an idle lane unnoticed.
+    let isIdle = kind == .messages && host.reactor.now - sentAt > host.silenceMax * 4
+    if !isPending, isUnconfirmed || isIdle {
       isUnconfirmed = false
       pings?.send(on: connection, host)
     } else if !isPending, relay != linkRelay {
@@ -89,7 +94,13 @@ final class BulkLane: Endpoint {
     }
     let since = suspectSince ?? host.reactor.now
     suspectSince = since
-    if host.reactor.now - since > host.silenceMax { close(flush: false) }
+    guard host.reactor.now - since > host.silenceMax else { return }
+    if kind == .messages {
+      host.logger.warning(
+        "the connection for published messages fell silent; those sent in the last seconds are lost",
+        metadata: ["peer": "\(peer)"])
+    }
+    close(flush: false)
   }
 
   func close(flush: Bool) {

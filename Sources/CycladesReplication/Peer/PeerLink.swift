@@ -362,6 +362,9 @@ extension PeerLink {
       ? "" : "; check that this is its peer address, and that both nodes or neither use TLS"
     host.logger.warning(
       "cannot complete the handshake with a peer",
-      metadata: ["peer": "\(peer)", "address": "\(address)", "reason": "\(reason)\(advice)"])
+      metadata: [
+        "peer": "\(peer)", "address": "\(address.hostName.map { "\($0), " } ?? "")\(address)",
+        "reason": "\(reason)\(advice)",
+      ])
   }
 }

@@ -135,6 +135,7 @@ struct ClusterStatus {
         residentBytes: store.cluster.reactor.isSimulated ? 0 : residentBytes()),
       mapPlanned: map?.voters())
     report.setLags(parts.map(\.lagBytes))
+    report.setBrokenLinks(of: report.node, parts.flatMap(\.relayedPeers))
     if parts.contains(where: { $0.groups.contains(where: \.isMembershipUnconfirmed) }) {
       report.hasUnconfirmedMembership = true
     }

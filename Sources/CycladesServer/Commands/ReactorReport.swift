@@ -27,6 +27,7 @@ struct ReactorReport: Sendable {
   var diskFaults: [NodeID: DiskFault] = [:]
   /// By node; see `ReplicaHost.lagBytes`.
   var lagBytes: [UInt32: Int] = [:]
+  var relayedPeers: [UInt32] = []
   var statistics: ServerCounters
   var times: CommandTimes
   var clientCount = 0
@@ -68,6 +69,7 @@ extension ReactorReport {
     openTransactions = cluster.ledShards.reduce(0) { $0 + $1.store.openTransactionCount }
     diskFaults = node.replicaHost?.diskFaults ?? [:]
     for (peer, bytes) in node.replicaHost?.lagBytes ?? [:] { lagBytes[peer.rawValue] = bytes }
+    relayedPeers = node.replicaHost?.relayedPeers ?? []
     peakBytes = node.memory.peakBytes
     traffic = node.statistics.traffic.totals
     trafficPerSecond = node.statistics.traffic.rates(at: cluster.reactor.now)

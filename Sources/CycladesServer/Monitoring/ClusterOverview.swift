@@ -67,6 +67,7 @@ package struct ClusterOverview: Encodable, Sendable {
   init(_ report: StatusReport, _ samples: [UInt32: [ReactorSample]]) {
     var report = report
     report.setLags(samples.values.joined().map(\.lagBytes))
+    for (node, parts) in samples { report.setBrokenLinks(of: node, parts.flatMap(\.relayedPeers)) }
     (cluster, node) = (report.cluster, report.node)
     (version, clusterVersion) = (report.version, report.clusterVersion)
     let older = report.nodes.filter {

@@ -11,7 +11,9 @@ import CycladesTransport
 ///
 /// Records of unknown kinds are skipped, so that later releases can add some.
 struct ReactorSample: Sendable {
-  private enum Kind: UInt8 { case figures, latency, replica, slowCommand, clients, lag }
+  private enum Kind: UInt8 {
+    case figures, latency, replica, slowCommand, clients, lag, relayedPeers
+  }
 
   enum Figure: Int, CaseIterable {
     case uptimeSeconds, clients, commands, usedBytes, logBytes, divergences, certificateExpiry
@@ -61,6 +63,7 @@ struct ReactorSample: Sendable {
     for (node, bytes) in report.lagBytes.sorted(by: { $0.key < $1.key }) {
       add(.lag, [Int(node), bytes])
     }
+    if !report.relayedPeers.isEmpty { add(.relayedPeers, report.relayedPeers.map { Int($0) }) }
     for entry in report.slowest.suffix(Self.rowsMax) {
       add(
         .slowCommand, [Int(entry.time), entry.microseconds], entry.words.joined(separator: [0x20]))
@@ -119,6 +122,10 @@ struct ReactorSample: Sendable {
   /// By node; see `ReplicaHost.lagBytes`.
   var lagBytes: [UInt32: Int] {
     rows(.lag, least: 2).reduce(into: [:]) { $0[UInt32(clamping: $1.numbers[0])] = $1.numbers[1] }
+  }
+
+  var relayedPeers: [UInt32] {
+    rows(.relayedPeers, least: 1).flatMap(\.numbers).map(UInt32.init(clamping:))
   }
 
   var slowCommands: [(time: Int, microseconds: Int, text: String)] {

@@ -33,7 +33,8 @@ struct AppConnection: ParsableArguments {
       throw CommandFailure(
         "\(error.message). Check that --app is the cluster's name and --connect a peer address. "
           + "With TLS, set CYCLADES_TLS_ROOTS, and CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY "
-          + "to a certificate that the nodes accept")
+          + "to a certificate that the nodes accept. If theirs lack the host of --connect, set "
+          + "CYCLADES_TLS_SERVER_NAME")
     }
   }
 }

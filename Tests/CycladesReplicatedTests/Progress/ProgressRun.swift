@@ -89,7 +89,9 @@ final class ProgressRun: @unchecked Sendable {
     if world.paused.isEmpty { try world.awaitStart(of: nodes) }
   }
 
-  private func survive(_ fault: Fault) throws {
+  private func survive(_ drawn: Fault) throws {
+    // A leader behind a slow link keeps leading, and a request to it takes longer than a tiny timeout.
+    let fault = drawn == .slowLinks && hasTinyTimeout ? .forgottenConnections : drawn
     drawMinority()
     trace.append("\(fault) of \(minority)")
     call()

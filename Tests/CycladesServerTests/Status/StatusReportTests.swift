@@ -1,3 +1,4 @@
+import CycladesOperations
 import Testing
 
 @testable import CycladesServer
@@ -80,5 +81,44 @@ struct StatusReportTests {
     } catch {
       #expect(error.code == .badStatus)
     }
+  }
+}
+
+struct ClusterSurveyTests {
+  /// Node 1 of five, which leads one shard and shares the other with nodes 4 and 5.
+  private func survey(
+    down: [UInt32], uptime: Int = 60, adjust: (inout StatusReport) -> Void = { _ in }
+  ) -> ClusterSurvey {
+    let members: [[UInt32]] = [[1, 2, 3], [1, 4, 5]]
+    var report = StatusReport(
+      cluster: "test", node: 1, version: "", uptimeSeconds: uptime, clients: 0, founders: [],
+      nodes: (1...5).map {
+        .init(
+          id: $0, peerAddress: "", weight: 100, isDraining: false, isConnected: !down.contains($0))
+      },
+      shards: zip(UInt32(0)..., members).map {
+        .init(
+          id: $0, firstSlot: 0, lastSlot: 0, members: $1, planned: $1, role: "follower", ballot: "",
+          commit: 0, applied: 0, lag: 0, keys: 0)
+      }, log: .init(bytes: 0, segments: 0, syncs: 0))
+    adjust(&report)
+    let own = zip(UInt32(0)..., members).map {
+      ReplicaSample(
+        group: $0, ledRound: $0 == 0 || down.isEmpty ? 1 : nil, commit: 0, applied: 0, keys: 0,
+        members: $1, learners: [])
+    }
+    return ClusterSurvey(report, replicas: [1: own], older: [2, 3, 4, 5])
+  }
+
+  @Test func readinessWaitsForAnElectionButNotForALostQuorum() {
+    #expect(!survey(down: [5]).isVoting(onMap: false))
+    #expect(survey(down: [4, 5]).isVoting(onMap: false))
+    #expect(!survey(down: [4, 5], uptime: 1).isVoting(onMap: false))
+  }
+
+  @Test func aRelayedLinkForbidsARestart() {
+    #expect(survey(down: []).restartObstacle == nil)
+    let relayed = survey(down: []) { $0.setBrokenLinks(of: 3, [1, 99]) }
+    #expect(relayed.restartObstacle == "broken links, which depend on a third node: 3 to 1")
   }
 }
