@@ -331,7 +331,8 @@ final class Snapshots: SnapshotWriterOwner {
     } else {
       store(snapshot)
     }
-    for peer in waiting.sorted() { offer(group, to: peer) }
+    // One that was begun for a compaction may be outdated by now.
+    for peer in waiting.sorted() { offerRecent(group, to: peer, now: host.reactor.now.nanoseconds) }
     refreshNext()
   }
 

@@ -85,10 +85,13 @@ final class PeerDirectory {
 
   /// Has every link ping its peer, and replace a connection that is dead.
   func checkLinks(isStalled: (NodeID) -> Bool) {
+    let now = host.reactor.now.nanoseconds
     for peer in ids {
+      let partialBytes = listener.partialTransferBytes(from: peer)
       let evidence = PeerLink.Evidence(
         isSilent: silent.contains(peer), isStalled: isStalled(peer),
-        isDistant: heartbeats.isSlow(peer))
+        isDistant: heartbeats.isSlow(peer),
+        isTransferring: transfers.isArriving(from: peer, now: now, partialBytes: partialBytes))
       links[peer]?.check(evidence) { ids.compactMap { $0 == peer ? nil : links[$0]?.asRelay } }
     }
   }

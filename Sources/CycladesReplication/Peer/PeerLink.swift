@@ -274,6 +274,8 @@ extension PeerLink {
     var isStalled = false
     /// Whether it shares no group with this node, so that it is checked less often.
     var isDistant = false
+    /// Whether its transfers are arriving, behind which a router may queue its pongs.
+    var isTransferring = false
   }
 
   private var answersPings: Bool { isReady && pings?.areAnswered == true }
@@ -320,7 +322,9 @@ extension PeerLink {
   }
 
   private func isDead(_ evidence: Evidence) -> Bool {
-    guard let connection, let pings, !evidence.isStalled else { return false }
+    guard let connection, let pings, !evidence.isStalled, !evidence.isTransferring else {
+      return false
+    }
     if pings.areAnswered { return pings.isOverdue(on: connection, host) }
     return evidence.isSilent && !host.reactor.isTransferring(connection, within: host.silenceMax)
   }

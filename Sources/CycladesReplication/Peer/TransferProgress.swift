@@ -24,6 +24,15 @@ struct TransferProgress {
     sources[peer] = Source(frameAt: now, progressAt: now)
   }
 
+  /// Whether a peer's lane has delivered bytes within the timeout.
+  mutating func isArriving(from peer: NodeID, now: UInt64, partialBytes: Int) -> Bool {
+    if partialBytes > 0, partialBytes != sources[peer]?.partialBytes {
+      sources[peer, default: Source()].partialBytes = partialBytes
+      sources[peer]?.progressAt = now
+    }
+    return sources[peer].map { now < $0.progressAt + timeout } ?? false
+  }
+
   mutating func forget(_ peer: NodeID) { sources[peer] = nil }
 
   /// Whether to repeat a request.

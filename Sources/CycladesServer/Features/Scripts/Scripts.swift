@@ -64,6 +64,7 @@ final class Scripts {
     -> Bool
   {
     if pausesForLookup(client, arguments) { return false }
+    if refusesWithoutMap(client) { return true }
     if let refusal = refusal(of: arguments[1]) {
       client.respond { $0.appendError(refusal) }
       return true
@@ -76,6 +77,7 @@ final class Scripts {
   /// EVALSHA, FCALL and their read-only forms. Returns false if the command must wait.
   func evaluateByName(_ arguments: borrowing Arguments, for client: ClientConnection) -> Bool {
     if pausesForLookup(client, arguments) { return false }
+    if refusesWithoutMap(client) { return true }
     let call: ScriptCall
     do throws(CommandError) {
       call = try resolve(arguments)
@@ -85,6 +87,16 @@ final class Scripts {
     }
     if sendsContext { return submit(call, arguments, for: client) }
     return withSource(call, arguments, for: client) { router.route($0, $1, for: client) }
+  }
+
+  /// Refuses a script on a node that has no cluster map yet, because it would run by the rules of an old
+  /// cluster version. Returns whether it did.
+  private func refusesWithoutMap(_ client: ClientConnection) -> Bool {
+    guard !sendsContext, cluster.rebalancer != nil, cluster.map == nil, cluster.isOneKeyspace else {
+      return false
+    }
+    client.reject { Refusals.noLeader(&$0) }
+    return true
   }
 
   private func submit(
