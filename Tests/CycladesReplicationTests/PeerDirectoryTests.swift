@@ -10,7 +10,8 @@ struct PeerDirectoryTests {
   /// A node that accepts every hello, and has no log or groups.
   private final class Node: PeerHost {
     let reactor: Reactor
-    let logger = quietLogger()
+    let notes = Notes()
+    let logger: Logger
     let node: NodeID
     let cluster: UInt64 = 7
     let silenceMax = Duration.seconds(1)
@@ -24,6 +25,7 @@ struct PeerDirectoryTests {
     private var now: UInt64 { reactor.now.nanoseconds }
 
     init(_ index: Int, in world: World) throws {
+      logger = Logger(label: "test") { [notes] _ in notes }
       var limits = ReactorConfiguration()
       limits.receiveBlocks = 16
       limits.residence = Residence(world, host: index)
@@ -45,9 +47,10 @@ struct PeerDirectoryTests {
       reactor.schedule(after: .milliseconds(50)) { [weak self] in self?.tick() }
     }
 
-    func notify(_ peer: NodeID) {
+    func notify(_ peer: NodeID, on lane: BulkLane.Kind? = nil) {
       reactor.schedule(after: .zero) { [self] in
         var header = WireHeader(kind: .notice, cluster: cluster, group: 0, sender: node)
+        if let lane { return directory.send(&header, RawSpan(), to: peer, on: lane) }
         directory.link(to: peer)?.output?.send(&header, RawSpan())
       }
     }
@@ -108,6 +111,36 @@ struct PeerDirectoryTests {
       try run(nodes, for: .milliseconds(100))
       #expect(nodes[2].senders == [1])
       #expect(nodes[0].directory.relayed == (isBroken ? [3] : []))
+    }
+  }
+
+  @Test("a link whose pongs are late stays while the peer's transfers arrive")
+  func queuedPongs() throws {
+    try withNodes { nodes in
+      let directory: PeerDirectory = nodes[0].directory
+      world.forget(0, 2)
+      for _ in 0..<40 {
+        directory.noteTransfer(from: 3, now: world.now.nanoseconds)
+        try run(nodes, for: .milliseconds(100))
+      }
+      #expect(directory.link(to: 3)?.lastClose == nil)
+      try run(nodes, for: .seconds(4))
+      #expect(directory.link(to: 3)?.lastClose != nil)
+    }
+  }
+
+  @Test("a forgotten connection for published messages is replaced, with a warning")
+  func forgottenLane() throws {
+    try withNodes { nodes in
+      nodes[0].notify(3, on: .messages)
+      try run(nodes, for: .seconds(1))
+      world.forget(0, 2)
+      nodes[0].notify(3, on: .messages)
+      try run(nodes, for: .seconds(8))
+      nodes[0].notify(3, on: .messages)
+      try run(nodes, for: .milliseconds(100))
+      #expect(nodes[2].senders == [1, 1])
+      #expect(nodes[0].notes.lines.contains { $0.contains("in the last seconds are lost") })
     }
   }
 

@@ -184,6 +184,20 @@ struct TransferTests {
     try trio.stop()
   }
 
+  @Test("a request is lost once a much later one is answered, but not while earlier answers queue")
+  func overtaken() {
+    let second: UInt64 = 1_000_000_000
+    var progress = TransferProgress(timeout: second)
+    func isOverdue(afterAnswerTo askedAt: UInt64) -> Bool {
+      progress.noteFrame(from: 1, now: 100 * second)
+      progress.noteAnswer(from: 1, askedAt: askedAt * second)
+      return progress.isOverdue(askedAt: 5 * second, from: 1, quietMax: second, now: 100 * second) {
+        0
+      }
+    }
+    #expect([4, 6, 20, 4].map(isOverdue) == [false, false, true, true])
+  }
+
   @Test("the credit of a fetch follows the link's speed")
   func credit() {
     let millisecond: UInt64 = 1_000_000

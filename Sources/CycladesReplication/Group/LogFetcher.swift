@@ -71,9 +71,10 @@ struct LogFetcher {
     return .send(credit: granted)
   }
 
-  /// Records the header of a `learn`.
-  mutating func noteAnswer(_ header: WireHeader, from peer: NodeID, now: UInt64) {
-    guard var request, request.source == peer, header.slot >= request.from else { return }
+  /// Records the header of a `learn`. Returns when its request was sent; `nil` if it answers none.
+  @discardableResult
+  mutating func noteAnswer(_ header: WireHeader, from peer: NodeID, now: UInt64) -> UInt64? {
+    guard var request, request.source == peer, header.slot >= request.from else { return nil }
     usedAt = now
     if request.continuedAt == nil { latency = now - request.sentAt }
     request.continuedAt = now
@@ -81,6 +82,7 @@ struct LogFetcher {
     self.request = header.flags == Frames.hasSuccessor ? request : nil
     let elapsed = max(now - request.sentAt, timeout / 4)
     credit = Int(Double(request.receivedBytes) * Double(timeout) / Double(elapsed))
+    return request.sentAt
   }
 
   /// The peer has answered with a snapshot.

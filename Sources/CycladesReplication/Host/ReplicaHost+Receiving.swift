@@ -92,7 +92,9 @@ extension ReplicaHost {
       else { return false }
       if kind == .learn {
         peerDirectory.noteTransfer(from: peer, now: now)
-        member(group)?.fetcher.noteAnswer(header, from: peer, now: now)
+        if let askedAt = member(group)?.fetcher.noteAnswer(header, from: peer, now: now) {
+          noteAnswer(from: peer, askedAt: askedAt)
+        }
         limitFetch(of: group)
       }
       deliver(message, header, from: sender)

@@ -498,6 +498,10 @@ extension ReplicaHost: GroupHost {
       from: peer, askedAt: askedAt, quietMax: quietMax, now: now)
   }
 
+  func noteAnswer(from peer: NodeID, askedAt: UInt64) {
+    peerDirectory.noteAnswer(from: peer, askedAt: askedAt)
+  }
+
   func fetchCredit(of group: Int) -> Int {
     held.reduce(2 * Knobs.current.fetchedBytesMax) {
       max(0, $0 - ($1 == group ? 0 : replicas[$1]?.fetcher.reservedBytes ?? 0))

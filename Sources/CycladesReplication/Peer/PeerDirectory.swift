@@ -167,6 +167,10 @@ final class PeerDirectory {
 
   func noteTransfer(from peer: NodeID, now: UInt64) { transfers.noteFrame(from: peer, now: now) }
 
+  func noteAnswer(from peer: NodeID, askedAt: UInt64) {
+    transfers.noteAnswer(from: peer, askedAt: askedAt)
+  }
+
   /// See `TransferProgress.isOverdue`.
   func isTransferOverdue(from peer: NodeID, askedAt: UInt64, quietMax: UInt64, now: UInt64) -> Bool
   {

@@ -4,9 +4,9 @@ import CycladesPaxos
 /// slow link. Times are in nanoseconds.
 struct TransferProgress {
   private struct Source {
-    /// When its last whole frame arrived.
-    var frameAt: UInt64 = 0
-    /// When that happened, or its incomplete frame was last seen to grow.
+    /// When the latest request that it has answered was sent.
+    var answeredAskAt: UInt64 = 0
+    /// When its last whole frame arrived, or its incomplete frame was last seen to grow.
     var progressAt: UInt64 = 0
     var partialBytes = 0
   }
@@ -15,13 +15,21 @@ struct TransferProgress {
   /// How long an incomplete frame may stand still.
   private let timeout: UInt64
 
-  /// A source answers in order, so a request is lost if other answers still arrive this much later.
+  /// A source answers nearly in order, so a request is lost once one that was sent this much later has
+  /// been answered. The arrival of earlier answers shows nothing, because a slow link queues them.
   private static let overtakenMax: UInt64 = 10_000_000_000
 
   init(timeout: UInt64) { self.timeout = timeout }
 
   mutating func noteFrame(from peer: NodeID, now: UInt64) {
-    sources[peer] = Source(frameAt: now, progressAt: now)
+    sources[peer] = Source(answeredAskAt: sources[peer]?.answeredAskAt ?? 0, progressAt: now)
+  }
+
+  /// Records that a frame answered the request that was sent at `askedAt`.
+  mutating func noteAnswer(from peer: NodeID, askedAt: UInt64) {
+    if let known = sources[peer]?.answeredAskAt, askedAt > known {
+      sources[peer]?.answeredAskAt = askedAt
+    }
   }
 
   /// Whether a peer's lane has delivered bytes within the timeout.
@@ -44,7 +52,7 @@ struct TransferProgress {
     askedAt: UInt64, from peer: NodeID, quietMax: UInt64, now: UInt64, partialBytes: () -> Int
   ) -> Bool {
     var source = sources[peer] ?? Source()
-    if source.frameAt > askedAt + Self.overtakenMax { return true }
+    if source.answeredAskAt > askedAt + Self.overtakenMax { return true }
     if now < max(askedAt, source.progressAt) + quietMax { return false }
     let partial = partialBytes()
     if partial == 0 { return true }

@@ -9,6 +9,8 @@ protocol SnapshotReceiverHost: AnyObject {
   func isReachable(_ peer: NodeID) -> Bool
   /// See `TransferProgress.isOverdue`.
   func isTransferOverdue(from peer: NodeID, askedAt: UInt64, quietMax: UInt64) -> Bool
+  /// See `TransferProgress.noteAnswer`.
+  func noteAnswer(from peer: NodeID, askedAt: UInt64)
 }
 
 /// Pulls one snapshot from a peer frame by frame, writes the frames to a file, and restores the
@@ -107,6 +109,7 @@ final class SnapshotReceiver: FrameFileOwner {
     rivalSince = nil
     if let time = askedAt.removeValue(forKey: index) {
       window.noteFrame(byteCount: frame.byteCount, latency: now - time)
+      host.noteAnswer(from: source, askedAt: time)
     }
     return true
   }

@@ -21,6 +21,18 @@ struct ScriptUploadTests {
     #expect((cluster.loggedBytes - before < 20 * 50_000) == (version == .v4))
   }
 
+  @Test("a node without a cluster map refuses scripts, also in a transaction")
+  func withoutMap() throws {
+    let cluster = try VirtualCluster()
+    defer { cluster.stop() }
+    for node in 0..<3 { try cluster.wipe(node) }
+    try cluster.start(0)
+    let client = cluster.client(of: 0)
+    #expect(client.call(Self.eval).hasPrefix("-CLUSTERDOWN"))
+    let replies = client.call("MULTI; \(Self.eval); EXEC")
+    #expect(replies.hasPrefix("+OK -CLUSTERDOWN") && replies.contains("-EXECABORT"))
+  }
+
   @Test("scripts and functions go on through a failover and a restart")
   func failover() throws {
     let cluster = try VirtualCluster()

@@ -91,7 +91,7 @@ final class Scripts {
 
   /// Refuses a script on a node that has no cluster map yet, because it would run by the rules of an old
   /// cluster version. Returns whether it did.
-  private func refusesWithoutMap(_ client: ClientConnection) -> Bool {
+  func refusesWithoutMap(_ client: ClientConnection) -> Bool {
     guard !sendsContext, cluster.rebalancer != nil, cluster.map == nil, cluster.isOneKeyspace else {
       return false
     }

@@ -137,7 +137,10 @@ final class Transactions: Feature {
     _ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
     for client: ClientConnection
   ) -> Bool {
-    if command.flags.contains(.script), scripts.pausesForLookup(client, arguments) { return false }
+    if command.flags.contains(.script) {
+      if scripts.pausesForLookup(client, arguments) { return false }
+      if scripts.refusesWithoutMap(client) { return true }
+    }
     guard fits(request.byteCount, for: client) else { return true }
     if clients.throttle.isEnabled, command.flags.contains(.denyOOM),
       transaction(of: client).byteCount + request.byteCount > admission.requestBytesMax
