@@ -95,7 +95,12 @@ final class BulkLane: Endpoint {
     let since = suspectSince ?? host.reactor.now
     suspectSince = since
     guard host.reactor.now - since > host.silenceMax else { return }
-    if kind == .messages {
+    abandon()
+  }
+
+  /// Closes a connection that has fallen silent.
+  func abandon() {
+    if kind == .messages, connection != nil, isUnconfirmed || pings?.isPending == true {
       host.logger.warning(
         "the connection for published messages fell silent; those sent in the last seconds are lost",
         metadata: ["peer": "\(peer)"])

@@ -307,7 +307,9 @@ extension PeerLink {
       // A dial that was refused is repeated soon anyway.
       let isRefused = !isReady && lastClose?.reason == .refused
       let found = finder.search(at: isRefused ? nil : address, interval: interval, relays: relays)
-      if found != nil || isReady && finder.isRefused { redial(via: found?.relay) }
+      guard found != nil || isReady && finder.isRefused else { return }
+      messages.abandon()
+      redial(via: found?.relay)
     } else if isReady, relay != nil {
       guard finder.search(at: address, interval: interval * 4, relays: { [] }) != nil else {
         return
