@@ -25,12 +25,15 @@ struct ScriptUploadTests {
   func withoutMap() throws {
     let cluster = try VirtualCluster()
     defer { cluster.stop() }
-    for node in 0..<3 { try cluster.wipe(node) }
+    try cluster.wipe(0)
     try cluster.start(0)
+    // Long enough for the handshakes.
+    cluster.run(for: .milliseconds(3))
+    cluster.paused = [1, 2]
+    try #require(cluster.stores[0]?.map == nil)
     let client = cluster.client(of: 0)
-    #expect(client.call(Self.eval).hasPrefix("-CLUSTERDOWN"))
-    let replies = client.call("MULTI; \(Self.eval); EXEC")
-    #expect(replies.hasPrefix("+OK -CLUSTERDOWN") && replies.contains("-EXECABORT"))
+    let replies = client.call("\(Self.eval); MULTI; \(Self.eval); EXEC").split(separator: " ")
+    #expect(replies.filter { $0.first == "-" } == ["-CLUSTERDOWN", "-CLUSTERDOWN", "-EXECABORT"])
   }
 
   @Test("scripts and functions go on through a failover and a restart")
