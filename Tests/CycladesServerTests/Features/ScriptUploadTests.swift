@@ -1,3 +1,4 @@
+import CycladesServer
 import CycladesStore
 import Testing
 
