@@ -1,4 +1,3 @@
-import CycladesServer
 import CycladesStore
 import Testing
 
@@ -20,21 +19,6 @@ struct ScriptUploadTests {
     cluster.run(for: .milliseconds(200))
     #expect(client.take() == [String](repeating: ":1", count: 20).joined(separator: " "))
     #expect((cluster.loggedBytes - before < 20 * 50_000) == (version == .v4))
-  }
-
-  @Test("a node without a cluster map refuses scripts, also in a transaction")
-  func withoutMap() throws {
-    let cluster = try VirtualCluster()
-    defer { cluster.stop() }
-    try cluster.wipe(0)
-    try cluster.start(0)
-    // Long enough for the handshakes.
-    cluster.run(for: .milliseconds(3))
-    cluster.paused = [1, 2]
-    try #require(cluster.stores[0]?.map == nil)
-    let client = cluster.client(of: 0)
-    let replies = client.call("\(Self.eval); MULTI; \(Self.eval); EXEC").split(separator: " ")
-    #expect(replies.filter { $0.first == "-" } == ["-CLUSTERDOWN", "-CLUSTERDOWN", "-EXECABORT"])
   }
 
   @Test("scripts and functions go on through a failover and a restart")

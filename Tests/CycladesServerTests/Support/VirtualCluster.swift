@@ -183,12 +183,6 @@ final class VirtualCluster {
     (stores[node], reactors[node]) = (nil, nil)
   }
 
-  /// Ends a node and deletes its folder.
-  func wipe(_ node: Int) throws {
-    kill(node)
-    try FileManager.default.removeItem(atPath: "\(folder)/\(node)")
-  }
-
   func stop() {
     for node in stores.indices { kill(node) }
     clientReactor.end()
