@@ -114,6 +114,19 @@ struct PeerDirectoryTests {
     }
   }
 
+  @Test("a link that was relayed from an outdated address becomes direct at the peer's new one")
+  func movedPeer() throws {
+    try withNodes { nodes in
+      let directory: PeerDirectory = nodes[0].directory
+      directory.connect(to: 3, at: World.address(of: 2, port: 7201))
+      try run(nodes, for: .seconds(4))
+      #expect(directory.relayed == [3])
+      directory[addressesOf: 3].advertised = World.address(of: 2, port: 7200)
+      try run(nodes, for: .seconds(8))
+      #expect(directory.relayed.isEmpty && directory.isConnected(3))
+    }
+  }
+
   @Test("a link whose pongs are late stays while the peer's transfers arrive")
   func queuedPongs() throws {
     try withNodes { nodes in

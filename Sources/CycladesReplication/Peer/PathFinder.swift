@@ -9,11 +9,14 @@ final class PathFinder: Endpoint {
   /// A path that has reached the peer.
   struct Finding {
     var relay: Relay?
+    /// The peer's, or that of the relay.
+    var address: SocketAddress
     fileprivate var usableAt: Instant
   }
 
   private struct Probe {
     var connection: ConnectionID
+    var address: SocketAddress
     var relay: Relay?
     var startedAt: Instant
     var isOpen = false
@@ -39,8 +42,9 @@ final class PathFinder: Endpoint {
 
   /// Begins a round of probes once per `interval`, and returns a path that has worked.
   ///
-  /// - Parameter address: The peer's, unless it is known not to answer there.
-  func search(at address: SocketAddress?, interval: Duration, relays: () -> [Relay]) -> Finding? {
+  /// - Parameter addresses: Where the peer may listen. Each round probes one of them.
+  func search(at addresses: [SocketAddress], interval: Duration, relays: () -> [Relay]) -> Finding?
+  {
     let now = host.reactor.now
     if let finding { return now >= finding.usableAt ? finding : nil }
     for probe in probes where now - probe.startedAt > PeerFrames.helloTimeout {
@@ -48,8 +52,8 @@ final class PathFinder: Endpoint {
     }
     guard now >= roundAt ?? now else { return nil }
     roundAt = now + interval
-    if let address, !probes.contains(where: { $0.relay == nil && $0.isOpen }) {
-      start(address, via: nil)
+    if !addresses.isEmpty, !probes.contains(where: { $0.relay == nil && $0.isOpen }) {
+      start(addresses[roundCount % addresses.count], via: nil)
     }
     let isEager = roundCount < Self.eagerRounds
     if isEager || roundCount % Self.lazyFactor == 0, case let relays = relays(), !relays.isEmpty {
@@ -72,7 +76,8 @@ final class PathFinder: Endpoint {
 
   private func start(_ address: SocketAddress, via relay: Relay?) {
     let connection = host.connect(to: address, via: relay, endpoint: self)
-    probes.append(Probe(connection: connection, relay: relay, startedAt: host.reactor.now))
+    probes.append(
+      Probe(connection: connection, address: address, relay: relay, startedAt: host.reactor.now))
   }
 
   func opened(_ connection: ConnectionID) {
@@ -92,7 +97,8 @@ final class PathFinder: Endpoint {
     // A peer that has just resumed is about to answer on the old connection, and one that has just
     // restarted is about to be dialled directly.
     let grace = probe.relay == nil ? host.silenceMax / 8 : host.silenceMax * 2 / 3
-    finding = Finding(relay: probe.relay, usableAt: host.reactor.now + grace)
+    finding = Finding(
+      relay: probe.relay, address: probe.address, usableAt: host.reactor.now + grace)
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {

@@ -22,12 +22,18 @@ struct PeerAddresses {
     return named
   }
 
-  /// The address to try after `address`, skipping this node's own.
-  func next(after address: SocketAddress, own: SocketAddress?) -> SocketAddress {
+  /// All that differ, except this node's own.
+  func all(except own: SocketAddress?) -> [SocketAddress] {
     var all: [SocketAddress] = []
     for candidate in [configured, advertised, reported] {
       if let candidate, candidate != own, !all.contains(candidate) { all.append(candidate) }
     }
+    return all
+  }
+
+  /// The address to try after `address`, skipping this node's own.
+  func next(after address: SocketAddress, own: SocketAddress?) -> SocketAddress {
+    let all = all(except: own)
     let index = all.firstIndex(of: address).map { $0 + 1 } ?? 0
     return all.isEmpty ? address : all[index % all.count]
   }

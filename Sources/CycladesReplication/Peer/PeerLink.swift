@@ -306,14 +306,18 @@ extension PeerLink {
     if isReady ? isDead(evidence) : isUnreachable {
       // A dial that was refused is repeated soon anyway.
       let isRefused = !isReady && lastClose?.reason == .refused
-      let found = finder.search(at: isRefused ? nil : address, interval: interval, relays: relays)
+      let found = finder.search(at: isRefused ? [] : [address], interval: interval, relays: relays)
       guard found != nil || isReady && finder.isRefused else { return }
       messages.abandon()
       redial(via: found?.relay)
     } else if isReady, relay != nil {
-      guard finder.search(at: address, interval: interval * 4, relays: { [] }) != nil else {
-        return
-      }
+      // The direct path may have failed only because the peer has moved.
+      let known = directory[addressesOf: peer]
+      let others = known.all(except: ownAddress).filter { $0 != address }.map(known.named)
+      guard
+        let found = finder.search(at: [address] + others, interval: interval * 4, relays: { [] })
+      else { return }
+      address = found.address
       host.logger.notice("peer is reachable directly again", metadata: ["peer": "\(peer)"])
       isLeavingRelay = true
       output?.flush()
