@@ -347,8 +347,8 @@ simulate-transactions: build ## Compare TRANSACTION_SEEDS runs of scripts and la
 # A seed of whole nodes takes two seconds, so these are tried first. Replace one that no longer finds its bug
 # with the seed that the search then prints.
 KNOWN_SEEDS ?= delayIsSkew=5 keepsSilentLinks=2 mixesIdentities=1 repeatsPulls=4 \
-  backupFailsOnNewLayout=25 cutIgnoresLocks=8 cutsAtLeaves=20 expiryUnderLock=54 forgetsEarly=11 \
-  forgetsEvictions=5 scanIgnoresLocks=27 splitIgnoresLocks=30 staleIncarnation=10 unlockOnTimeout=11
+  backupFailsOnNewLayout=25 cutIgnoresLocks=8 cutsAtLeaves=20 expiryUnderLock=14 forgetsEarly=11 \
+  forgetsEvictions=5 scanIgnoresLocks=1 splitIgnoresLocks=30 staleIncarnation=10 unlockOnTimeout=11
 
 .PHONY: bugs
 bugs: build ## Plant each known bug in Paxos, in whole nodes and in transactions, and print the seed that finds it.
