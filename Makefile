@@ -74,8 +74,8 @@ RELEASES := f7f63ae c9e61bad 06f5d56c 35782ebf
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := actors allocations app-backups app-chart applications backup bugs chart clients compile-benchmarks compile-parquet \
-  crash-states crowd dependent differential elasticity engines \
-  examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros network nodes operating \
+  crash-states crowd dependent deploys differential elasticity engines \
+  examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macos macros network nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak tables \
   test-bench test-runner test-tooling tutorial upgrade-test vectors zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
@@ -191,7 +191,7 @@ long-tests: built-all-tests ## Run Tests/Runner/nightly.txt, the job coordinator
 	  --filter '$(NIGHTLY_TESTS)' --filter ShapeTests --filter MapReduceTests.CoordinatorTests --skip '$(APP_SEEDS)'
 	CYCLADES_IO=epoll python3 Tests/Runner/run.py $(TEST_EXECUTABLE) --filter ServerTests/ClusterTests $(ARGS)
 
-APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls)|backupsUnderFaults|aMinorityStopsNothing|$\
+APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls|rollouts|drains)|backupsUnderFaults|aMinorityStopsNothing|$\
   NightlyTests/(changesAreHonest|nodesJoinAndLeaveUnderFaults|nodesFoundJoinAndHeal)
 
 .PHONY: simulate-apps
@@ -275,6 +275,10 @@ actors: built-examples ## Check durable actors while their processes are killed 
 	PYTHONPATH=Tests/Fencing python3 Tests/Actors/crashes.py $(EXAMPLES)/ActorWorker
 	python3 Tests/Actors/scaling.py $(EXAMPLES)/ActorWorker
 
+.PHONY: deploys
+deploys: built-examples ## Check that rolling restarts, a join and a leave repeat no method and fail no call; ARGS="--rounds 2".
+	python3 Tests/Actors/deploys.py $(EXAMPLES)/ActorWorker $(ARGS)
+
 .PHONY: network
 network: tools build built-examples ## Run servers and actors on links that break, forget and queue, in namespaces; needs root.
 	@.ci/setup namespaces
@@ -294,6 +298,11 @@ vectors: tools ## Check the golden vectors of placement against PyPI's xxhash an
 simd: setup ## Compare the SSE2 and NEON paths with the scalar code, natively and under qemu-user.
 	@.ci/setup cross
 	Tests/Native/simd.sh
+
+.PHONY: macos
+macos: setup ## Compile and link the C code of the portable modules for macOS.
+	@.ci/setup zig "$(TOOLS)/zig"
+	Tests/Native/macos.sh "$(TOOLS)/zig/bin/python3"
 
 .PHONY: zones
 zones: setup ## Compare every time zone with Python's zoneinfo.

@@ -259,7 +259,7 @@ let package = Package(
       "CycladesActorTesting",
       [
         "CycladesActors", "CycladesOperations", "CycladesPaxos", "CycladesReplicated",
-        "CycladesTesting",
+        "CycladesReplication", "CycladesTesting",
         "CycladesTransport", logging,
       ]),
     library(
@@ -354,7 +354,7 @@ let package = Package(
     tests(
       "CycladesActors",
       [
-        "CycladesActorTesting", "CycladesSupport", "CycladesTransport", logging,
+        "CycladesActorTesting", "CycladesState", "CycladesSupport", "CycladesTransport", logging,
         metrics, metricsTestKit, tracing, inMemoryTracing,
       ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),
@@ -434,7 +434,7 @@ if extras.contains("examples") {
       "Examples/Tour",
       ["CycladesRing", "CycladesTransport", "CycladesActors", "CycladesMapReduce", logging]),
     module("Examples/Bank/State", ["CycladesState"]),
-    module("Examples/Manual", all + ["BankState"]),
+    module("Examples/Manual", all + ["BankState", "CycladesActorTesting"]),
     program("Examples/Bank/InMemory", ["BankState", "CycladesState"]),
     .testTarget(
       name: "BankTests", dependencies: ["BankState", "CycladesState", "CycladesTesting"],

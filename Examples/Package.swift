@@ -48,6 +48,7 @@ let package = Package(
       name: "Manual",
       dependencies: [
         "BankState", .product(name: "CycladesActors", package: "cyclades"),
+        .product(name: "CycladesActorTesting", package: "cyclades"),
         .product(name: "CycladesClient", package: "cyclades"),
         .product(name: "CycladesReplicated", package: "cyclades"),
       ], path: "Manual"),

@@ -122,3 +122,32 @@ groups:
         annotations:
           summary: "The last run of {{ $labels.cronjob }} has not succeeded"
           description: Read the events and the log of its Job.
+  - name: cyclades-actors
+    rules:
+      - alert: CycladesActorsUnreadable
+        expr: cyclades_actors_unreadable > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read {{ $value }} states or timers"
+          description: The status names them. Deploy a release that reads them, or delete those actors.
+      - alert: CycladesActorTypeUnknown
+        expr: cyclades_actor_types_unknown > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} stores actors of a type that it does not know"
+          description: The status names it. List it in actors, keep its typeName, or add it to retiredTypes.
+      - alert: CycladesMessagesSetAside
+        expr: cyclades_actor_messages_set_aside > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} set-aside messages"
+          description: Call retryMessage or discardMessage.
+      - alert: CycladesMailboxStuck
+        expr: cyclades_actor_oldest_message_age_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message on {{ $labels.instance }} has waited for {{ $value }} seconds"
+          description: The status names its actor. Look for a method that fails or is slow.

@@ -18,19 +18,24 @@ struct response {
 typedef __attribute__((swiftcall)) struct response (*accessor)(size_t request);
 
 // The linker defines these for the section.
-extern const int32_t __start_swift5_type_metadata[] __attribute__((weak));
-extern const int32_t __stop_swift5_type_metadata[] __attribute__((weak));
+#ifdef __APPLE__
+extern const int32_t records_start[] __asm__("section$start$__TEXT$__swift5_types");
+extern const int32_t records_end[] __asm__("section$end$__TEXT$__swift5_types");
+#else
+extern const int32_t records_start[] __asm__("__start_swift5_type_metadata") __attribute__((weak));
+extern const int32_t records_end[] __asm__("__stop_swift5_type_metadata") __attribute__((weak));
+#endif
 
 static intptr_t target(const int32_t *offset) { return (intptr_t)offset + *offset; }
 
-uintptr_t cyc_type_base(void) { return (uintptr_t)__start_swift5_type_metadata; }
+uintptr_t cyc_type_base(void) { return (uintptr_t)records_start; }
 
 size_t cyc_type_count(void) {
-  return ((uintptr_t)__stop_swift5_type_metadata - cyc_type_base()) / sizeof(int32_t);
+  return ((uintptr_t)records_end - cyc_type_base()) / sizeof(int32_t);
 }
 
 const void *cyc_type_named(size_t index, const char *name) {
-  const int32_t *record = &__start_swift5_type_metadata[index];
+  const int32_t *record = &records_start[index];
   // The low bits are 0 for a direct reference, and 1 for one through a pointer.
   if (*record == 0 || (*record & 2)) return NULL;
   const struct descriptor *type = (*record & 1)

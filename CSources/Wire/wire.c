@@ -50,8 +50,13 @@ _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the wire is little-en
 
 enum { SEALED = offsetof(struct cyc_wire_header, header_low), INLINE_MAX = 240 };
 
+#ifdef __APPLE__
+// Its linker needs a definition even of a weak symbol.
+static XXH128_hash_t (*const XXH3_128bits_withSeed_dispatch)(const void *, size_t, XXH64_hash_t);
+#else
 extern XXH128_hash_t XXH3_128bits_withSeed_dispatch(const void *, size_t, XXH64_hash_t)
     __attribute__((weak));
+#endif
 
 void cyc_wire_checksum(const void *body, size_t length, uint64_t cluster, uint64_t *low,
                        uint64_t *high) {

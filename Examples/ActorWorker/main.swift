@@ -5,6 +5,8 @@
 //   ActorWorker faulty ID FOLDER PORTS     crashes as its input says; see Faulty.swift
 //   ActorWorker backlog - - -              fills mailboxes as its input says; see Backlog.swift
 //   ActorWorker backups ID FOLDER PORTS    takes and restores backups; see Backups.swift
+//   ActorWorker orders ID FOLDER PORTS     charges orders; see Orders.swift
+//   ActorWorker customers - - PORTS        places orders as a client
 //   ActorWorker source ID FOLDER PORTS     emits as many events as each line of its input says
 //   ActorWorker subscriber AFTER - PORTS   prints the events after a position
 import CycladesActors
@@ -119,6 +121,11 @@ if words[1] == "subscriber" {
   }
 }
 
+if words[1] == "customers" {
+  try await placeOrders(at: addresses)
+  exit(0)
+}
+
 if words[1] == "backups" {
   do { try await serveBackups(node: Int(words[2])!, folder: words[3], addresses: addresses) } catch
   {
@@ -145,6 +152,11 @@ if words[1] == "source" {
     try await source.takeSnapshot()
     report("emitted")
   }
+  exit(0)
+}
+
+if words[1] == "orders" {
+  try await serveOrders(configuration)
   exit(0)
 }
 

@@ -31,6 +31,22 @@ public final class ActorSimulation: @unchecked Sendable {
     public var description: String { "seed \(seed): \(cause)" }
   }
 
+  /// One release of an app.
+  public struct Release: Sendable {
+    let actors: [any DurableActor.Type]
+    let options: ActorOptions
+
+    /// - Parameters:
+    ///   - actors: Its types. Those of two releases are matched by their `typeName`.
+    ///   - options: Those of its nodes; by default with four shards.
+    public init(_ actors: [any DurableActor.Type], options: ActorOptions? = nil) {
+      var defaults = ActorOptions()
+      defaults.shards = 4
+      self.actors = actors
+      self.options = options ?? defaults
+    }
+  }
+
   private let nodes: SimulatedNodes
   private var random: SplitMix
   private var outcome: Result<Void, any Error>?
@@ -56,17 +72,31 @@ public final class ActorSimulation: @unchecked Sendable {
     try run(actors, seed: seed, options: options, restoringFrom: nil, workload: workload)
   }
 
-  package static func run(
-    _ actors: [any DurableActor.Type], seed: UInt64, options: ActorOptions?,
-    restoringFrom backup: String?,
+  /// Starts three nodes with one release, and deploys another amid the faults.
+  ///
+  /// Nodes are stopped and started one at a time. They are also rolled back, until the app version may have
+  /// risen. ``endFaults()`` completes the rollout. The run fails if a node refuses to start.
+  public static func run(
+    from old: Release, to new: Release, seed: UInt64,
     workload: @escaping @Sendable (ActorSimulation) async throws -> Void
   ) throws(Failure) {
-    var defaults = ActorOptions()
-    defaults.shards = 4
+    try run(
+      old.actors, seed: seed, options: old.options, restoringFrom: nil, next: new,
+      workload: workload)
+  }
+
+  package static func run(
+    _ actors: [any DurableActor.Type], seed: UInt64, options: ActorOptions?,
+    restoringFrom backup: String?, next: Release? = nil, isPlanned: Bool = false,
+    workload: @escaping @Sendable (ActorSimulation) async throws -> Void
+  ) throws(Failure) {
+    let options = Release(actors, options: options).options
     do {
       try ScratchFolder.with { folder in
         let nodes = try SimulatedNodes(
-          ActorTypes(actors), options ?? defaults, seed, folder: folder, backup: backup)
+          ActorTypes(actors), options, seed, folder: folder, backup: backup,
+          next: next.map { (try ActorTypes($0.actors, $0.options), $0.options) },
+          isPlanned: isPlanned)
         defer { nodes.end() }
         try ActorSimulation(nodes, seed: seed).run(workload)
       }
@@ -94,6 +124,11 @@ public final class ActorSimulation: @unchecked Sendable {
 
   /// A node that runs now, chosen at random. Its calls throw if it crashes.
   public var cluster: ActorCluster { nodes.clusters.randomElement(using: &random)! }
+
+  /// Whether a node runs the second of two releases, and so must be called with the types of that.
+  public func runsNewRelease(_ cluster: ActorCluster) -> Bool {
+    nodes.upgradedClusters.contains { $0 === cluster }
+  }
 
   /// Whether a node has been a member, and free of faults, since a time.
   package func isHealthy(_ cluster: ActorCluster, since time: Duration) -> Bool {
@@ -142,9 +177,9 @@ public final class ActorSimulation: @unchecked Sendable {
     await withCheckedContinuation { caller in nodes.schedule(after: duration) { caller.resume() } }
   }
 
-  /// Ends the faults, and returns when all nodes run and are connected again.
+  /// Ends the faults and completes a rollout. Returns when all nodes run and are connected again.
   public func endFaults() async {
     nodes.injectsFaults = false
-    while nodes.hasFault { await sleep(for: .milliseconds(100)) }
+    while nodes.hasFault || nodes.deploy() { await sleep(for: .milliseconds(100)) }
   }
 }

@@ -35,6 +35,10 @@ final class FaultyShardAccess: ShardAccess {
     set { base.observer = newValue }
   }
 
+  var lowestDeclaredVersion: Int? { base.lowestDeclaredVersion }
+
+  func isTransferring(shard: UInt32) -> Bool { base.isTransferring(shard: shard) }
+  func holdAppVersion(_ isHeld: Bool) { base.holdAppVersion(isHeld) }
   func leader(of shard: UInt32) -> NodeID? { base.leader(of: shard) }
   func knownLeader(of shard: UInt32) -> NodeID? { base.knownLeader(of: shard) }
   func term(of shard: UInt32) -> UInt64? { base.term(of: shard) }

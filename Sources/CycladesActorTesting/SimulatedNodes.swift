@@ -2,6 +2,7 @@ import CycladesActors
 import CycladesOperations
 import CycladesPaxos
 import CycladesReplicated
+import CycladesReplication
 import CycladesTransport
 import Logging
 
@@ -15,10 +16,16 @@ final class SimulatedNodes {
   var upgradesAt = Duration.zero
   /// There is one at a time, so that every shard can keep a quorum.
   private(set) var hasFault = false
+  /// Whether deploys, joins and leaves are the only faults.
+  private let isPlanned: Bool
   private let world: World
   private let start: Instant
   let types: ActorTypes
   private let options: ActorOptions
+  /// `nil` if there is one release.
+  private var rollout: Rollout?
+  /// All that have run the new release, also those that have ended.
+  private(set) var upgradedClusters: [ActorCluster] = []
   private let folder: String
   private let restore: AppRestore?
   private var random: SplitMix
@@ -41,17 +48,22 @@ final class SimulatedNodes {
   private static let hostCount = 5
 
   init(
-    _ types: ActorTypes, _ options: ActorOptions, _ seed: UInt64, folder: String, backup: String?
+    _ types: ActorTypes, _ options: ActorOptions, _ seed: UInt64, folder: String, backup: String?,
+    next: Rollout.Release?, isPlanned: Bool
   ) throws {
+    self.isPlanned = isPlanned
+    rollout = next.map { Rollout(from: (types, options), to: $0) }
     restore = backup.map { AppRestore(actorsFrom: $0, types: types.names, options) }
     (self.types, self.options, self.folder) = (types, options, folder)
     world = World(.init(seed: seed, hosts: Self.hostCount))
     (start, random) = (world.now, SplitMix(seed: seed))
     // With a slow clock, a leader that is cut off outlasts the election of its successor.
-    if Bool.random(using: &random) { world.setClock(of: 0, offset: .zero, drift: -700_000) }
+    if !isPlanned, Bool.random(using: &random) {
+      world.setClock(of: 0, offset: .zero, drift: -700_000)
+    }
     for id in Self.founders { try boot(id) }
     schedule(after: .seconds(1), injectFault)
-    if Bool.random(using: &random) {
+    if !isPlanned, Bool.random(using: &random) {
       let shard = UInt32.random(in: 0..<UInt32(options.shards), using: &random)
       schedule(after: duration(0..<4000)) { [unowned self] in
         downShard = shard
@@ -115,20 +127,55 @@ final class SimulatedNodes {
   private func boot(_ id: NodeID) throws {
     var logger = Logger(label: "node \(id)")
     logger.logLevel = .critical
+    let (types, options) = rollout?.release(of: id) ?? (self.types, self.options)
     let shards = try SimulatedShardNode(
       id, ActorShard(), shards: options.shards, founders: Self.founders, in: world,
-      directory: "\(folder)/\(id)", restoring: restore, logger: logger
+      directory: "\(folder)/\(id)", restoring: restore, appVersion: options.appVersion,
+      holdsAppVersion: rollout != nil, logger: logger
     ) { [weak self] in self?.failure = $0 }
     let access = FaultyShardAccess(shards.access) { [weak self] shard in
-      guard let self, injectsFaults else { return false }
+      guard let self, injectsFaults, !isPlanned else { return false }
       return downShard == shard || Int.random(in: 0..<200, using: &random) == 0
     } isUpgraded: { [weak self] in
       self.map { $0.elapsed >= $0.upgradesAt } ?? true
     }
-    nodes[id] = (
-      shards,
-      ActorCluster(simulating: access, types, options, executor: executor, logger: logger)
-    )
+    let cluster = ActorCluster(
+      simulating: access, types, options, executor: executor, logger: logger)
+    nodes[id] = (shards, cluster)
+    guard let rollout else { return }
+    if rollout.isUpgraded(id) { upgradedClusters.append(cluster) }
+    checkRelease(of: cluster, isStarting: true)
+  }
+
+  /// Runs a node's checks of its release, as long as the node does.
+  private func checkRelease(of cluster: ActorCluster, isStarting: Bool) {
+    guard nodes[cluster.node]?.cluster === cluster else { return }
+    let (owner, directory) = (Confined(self), "\(folder)/\(cluster.node)")
+    Task.detached(executorPreference: executor) {
+      do {
+        if isStarting { try await cluster.admitRelease(in: directory) }
+      } catch {
+        owner.value.failure = ReplicationError(
+          .incompatibleVersion, "node \(cluster.node) refuses to start: \(error)")
+      }
+      await cluster.scanDueReplicas()
+      owner.value.schedule(after: .milliseconds(200)) { [unowned nodes = owner.value] in
+        nodes.checkRelease(of: cluster, isStarting: false)
+      }
+    }
+  }
+
+  /// Stops a founder, and starts it with the other release; false if the rollout is over.
+  @discardableResult func deploy() -> Bool {
+    guard let id = rollout?.advance(mayTurn: injectsFaults, using: &random) else { return false }
+    hasFault = true
+    nodes[id]!.shards.stop { [unowned self] in
+      schedule(after: .zero) { [unowned self] in
+        crash(id, isSilent: false)
+        endFault(of: id, after: duration(10..<500)) { [unowned self] in try boot(id) }
+      }
+    }
+    return true
   }
 
   private func crash(_ id: NodeID, isSilent: Bool) {
@@ -152,16 +199,19 @@ final class SimulatedNodes {
 
   private func injectFault() throws {
     guard injectsFaults else { return }
+    if rollout != nil, Int.random(in: 0..<(isPlanned ? 8 : 2), using: &random) > 0, deploy() {
+      return
+    }
     let id = ids.randomElement(using: &random)!
     var heal: () throws -> Void = {}
-    switch Int.random(in: 0..<9, using: &random) {
-    case 0..<3:
+    switch isPlanned ? nil : Int.random(in: 0..<9, using: &random) {
+    case .some(0..<3):
       crash(id, isSilent: .random(using: &random))
       heal = { [unowned self] in try boot(id) }
-    case 3..<5:
+    case .some(3..<5):
       paused = id
       heal = { [unowned self] in paused = nil }
-    case 5..<7:
+    case .some(5..<7):
       isolate(id, true)
       heal = { [unowned self] in isolate(id, false) }
     case 7: for other in 0..<Self.hostCount where other != id.host { world.reset(id.host, other) }
@@ -170,11 +220,17 @@ final class SimulatedNodes {
     hasFault = true
     // A long one outlasts every timeout between nodes.
     let length = duration(Int.random(in: 0..<12, using: &random) == 0 ? 5000..<15_000 : 100..<2500)
+    endFault(of: id, after: length, heal)
+  }
+
+  private func endFault(of id: NodeID, after length: Duration, _ heal: @escaping () throws -> Void)
+  {
     healthyFrom[id] = elapsed + length
     schedule(after: length) { [unowned self] in
       try heal()
       hasFault = false
-      schedule(after: duration(50..<1000), injectFault)
+      // An operator waits until a node is ready, and perhaps until its shards return to it.
+      schedule(after: duration(isPlanned ? 500..<6000 : 50..<1000), injectFault)
     }
   }
 

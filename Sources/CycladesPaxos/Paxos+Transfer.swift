@@ -75,7 +75,7 @@ extension Paxos {
 
   mutating func receiveTimeoutNow(_ ballot: Ballot, from sender: NodeID) {
     guard role == .follower, ballot == promised, leader == sender, ballot.node == sender,
-      isElectable, !isStateSuspect, !isDiskStalled, !hasDecidedDamage
+      isElectable, !declinesTransfers, !isStateSuspect, !isDiskStalled, !hasDecidedDamage
     else { return }
     becomeCandidate(after: ballot)
   }
@@ -83,9 +83,16 @@ extension Paxos {
   mutating func tickTransfer() {
     if let transfer = proposer.transfer {
       if now >= transfer.deadline { endTransfer() } else { finishTransferIfReady() }
-    } else if let target = preferredSuccessor() {
+    } else if !defersTransfers, let target = preferredSuccessor() {
       beginTransfer(to: target)
     }
+  }
+
+  package var isTransferring: Bool { proposer.transfer != nil }
+
+  /// The voter to which this leader should start a transfer now.
+  package var dueSuccessor: NodeID? {
+    role == .leader && proposer.transfer == nil ? preferredSuccessor() : nil
   }
 
   /// Abandons a transfer, and backs off exponentially before the next automatic one.

@@ -91,6 +91,10 @@ public struct Paxos {
   /// The shell sets it, for example to the node that most requests come from. Only a leader uses
   /// it.
   public var favourite: NodeID?
+  /// Whether the shell starts the transfer to a `dueSuccessor`, so that it can finish its work first.
+  package var defersTransfers = false
+  /// Whether it ignores TimeoutNow.
+  package var declinesTransfers = false
   /// The backoff that failed leadership transfers add to `Timing.returnDelay`. A successful
   /// transfer resets it.
   var transferBackoff: UInt64 = 0

@@ -87,6 +87,8 @@ public struct ReplicatedConfiguration: Sendable {
   public var logger = Logger(label: "cyclades")
   /// Replaces `State.appVersion` for actors, whose state is built in.
   package var appVersion: Int?
+  /// Whether the app version waits for `ShardAccess.holdAppVersion(false)`.
+  package var holdsAppVersion = false
   /// What `findCluster` has found for an empty data folder.
   var search: ClusterSearch.Verdict?
   /// Set during a start; see `beginStart`.

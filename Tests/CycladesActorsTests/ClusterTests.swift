@@ -17,7 +17,7 @@ import Testing
 /// Nodes on loopback, with data folders.
 final class LoopbackNodes {
   var options = ActorOptions()
-  private let folder = NSTemporaryDirectory() + "cyclades-actors-\(UUID())"
+  let folder = NSTemporaryDirectory() + "cyclades-actors-\(UUID())"
   let ports: [UInt16]
   private(set) var certificates: [UInt32: TLS] = [:]
 
@@ -172,9 +172,9 @@ distributed actor Careless: DurableActor {
       }
       #expect(error?.description.contains(#"timer "rename" of Profile("a")"#) == true)
     }
-    nodes.options.checksTimers = false
+    nodes.options.checksRelease = false
     cluster = try await nodes.start(1, founders: 1, [Careless.self])
-    nodes.options.checksTimers = true
+    nodes.options.checksRelease = true
     let text = await expectFailure(.coding) { try await cluster.actor(Careless.self, "a").name() }
     #expect(text.contains(#"Profile("a")"#) && text.contains("legacy"))
     #expect(try await cluster.actor(Careless.self, "b").name() == "")

@@ -3,12 +3,16 @@ import Foundation
 import Logging
 
 /// A data folder on which releases of an app run one after the other. Each leaves a snapshot.
+/// None is refused for what it cannot read.
 final class SingleNode {
   var options = ActorOptions()
   var commandBytesMax = 16 << 20
   private let folder = NSTemporaryDirectory() + "cyclades-state-\(UUID())"
 
-  init() { options.shards = 1 }
+  init() {
+    options.shards = 1
+    options.checksRelease = false
+  }
   deinit { try? FileManager.default.removeItem(atPath: folder) }
 
   func run<Actor: DurableActor>(_ type: Actor.Type, _ body: (Actor) async throws -> Void)

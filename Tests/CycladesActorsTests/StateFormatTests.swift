@@ -80,9 +80,12 @@ import Testing
       keys = loaded
       return loaded
     }
+    let request = ChangeRequest(allowsDeltas: true, changeBytesMax: 1000)
     var sizes: [Int] = []
-    while let bytes = try commit(keys, .init(allowsDeltas: true, changeBytesMax: 1000)) {
-      sizes.append(bytes.count)
+    while tracker.committed.hasStaleEntries, sizes.count < 10 {
+      #expect(try commit(keys, request) == nil, "only a change carries a migration")
+      keys[0].number += 1
+      sizes.append(try #require(try commit(keys, request)).count)
     }
     #expect(sizes.count == 5 && sizes.allSatisfy { $0 < 600 })
     let migrated = try snapshot

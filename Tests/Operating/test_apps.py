@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -10,7 +11,7 @@ from pathlib import Path
 
 import test_page
 from harness import wait_for
-from nodes import Node
+from nodes import ROOT, Node
 from support import CYCLADES
 
 WORKER = Path(os.environ["WORKER"]).resolve()
@@ -64,6 +65,8 @@ class AppTest(test_page.BrowserTest):
         self.assertEqual((self.browser.title, self.texts("body img, body b, body i")), ("Cyclades", []))
 
         self.run_program("promtool", "check", "metrics", input=one.text("/metrics"))
+        alerted = set(re.findall(r"cyclades_(actor\w+)", (ROOT / "Packaging/alerts.yml").read_text()))
+        self.assertEqual((len(alerted), alerted - one.metrics().keys()), (4, set()))
         totals = {"actor_messages_waiting": 7, "actor_messages_set_aside": 1, "app_ready": 3}
         totals[f"actors_by_type{{type={json.dumps(TYPE)}}}"] = 1
         wait_for(lambda: {name: sum(node.metrics()[name] for node in nodes) for name in totals} == totals)

@@ -24,7 +24,8 @@ class PrometheusTest(NodeTest):
         metrics = wait_for(lambda: '"set"' in (text := nodes[0].text("/metrics", ":secret")) and text)
         self.run_program("promtool", "check", "metrics", input=metrics)
         self.run_program("promtool", "check", "rules", RULES)
-        names = re.compile(r"cyclades_\w+")
+        # Only an app has the metrics of actors.
+        names = re.compile(r"cyclades_(?!actor)\w+")
         self.assertEqual(set(names.findall(RULES.read_text())) - set(names.findall(metrics)), set())
 
         job = {

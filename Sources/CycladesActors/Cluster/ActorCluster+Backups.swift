@@ -39,7 +39,8 @@ extension ActorCluster {
     if let backup {
       try options.validate()
       try await configuration.run(
-        AppRestore(actorsFrom: backup, types: ActorTypes(actors).names, options),
+        AppRestore(
+          actorsFrom: backup, types: ActorTypes(actors).names.union(options.retiredTypes), options),
         layout: (options.shards, options.replicationFactor))
     }
     return try await start(configuration, actors: actors, options: options)
@@ -80,15 +81,18 @@ extension ActorCluster {
       guard let image = try ActorImage(actor, in: backup) else {
         throw ReplicationError(.notDone, "\(path) does not have this actor. Use another backup")
       }
-      do { _ = try image.state.map { try StateTracker($0, Actor.stateCodec) { $0 } } } catch {
+      return image
+    }
+    let offline = types.offline(options)
+    if let state = image.state, types[Actor.self] != nil {
+      do { try await ActorInstance<Actor>.Shared().check(state, of: actor, in: offline) } catch {
         throw ReplicationError(
           .incompatibleVersion,
           "its state in \(path) does not decode as \(Actor.State.self): \(error)")
       }
-      return image
     }
     for timer in image.timerInvocations where options.checksTimers {
-      guard let problem = await types[Actor.self]?.problem(with: timer, in: types.offline) else {
+      guard let problem = await types[Actor.self]?.problem(with: timer, in: offline) else {
         continue
       }
       throw ReplicationError(

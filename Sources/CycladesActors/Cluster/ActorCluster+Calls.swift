@@ -109,10 +109,31 @@ extension ActorCluster {
       return try CallResult.cycle(request.callers[first...] + [actor]).get(actor)
     }
     let shard = actor.key.shard(among: options.shards)
-    if client != nil || IdempotencyScope.current != nil {
-      return try await ActorTracing.call(request) { try await submitIdentified($0, to: shard) }
+    let key = IdempotencyScope.current == nil ? nil : nextKey(for: request)
+    return try await ActorTracing.call(request) { request in
+      do {
+        if key == nil { return try await submit(request, to: shard) }
+        return try await submit(request, key: key, to: shard)
+      } catch let error as ActorError where error.isOfMissingMethod {
+        return try await submitUnderEarlierNames(request, key: key, to: shard, after: error)
+      }
     }
-    return try await ActorTracing.call(request) { try await submit($0, to: shard) }
+  }
+
+  /// For a leader of an earlier release. Calls begin with the current name, so that the next release may
+  /// drop the earlier ones.
+  private nonisolated(nonsending) func submitUnderEarlierNames(
+    _ request: Request, key: CallKey?, to shard: Int, after refusal: ActorError
+  ) async throws -> SmallBytes {
+    for name in types[request.actor.type]?.earlierNames[request.invocation.method] ?? [] {
+      guard let invocation = request.invocation.renamed(to: name) else { continue }
+      var earlier = request
+      earlier.invocation = invocation
+      do { return try await submit(earlier, key: key, to: shard) } catch let error as ActorError
+        where error.isOfMissingMethod
+      {}
+    }
+    throw refusal
   }
 
   nonisolated(nonsending) func submit(_ request: Request, to shard: Int) async throws -> SmallBytes

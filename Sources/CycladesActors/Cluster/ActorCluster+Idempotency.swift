@@ -21,16 +21,30 @@ extension ActorCluster {
     _ key: String, lifetime: Duration = .seconds(86400),
     _ body: nonisolated(nonsending) () async throws -> Value
   ) async throws -> Value {
-    try await IdempotencyScope(key, lifetime: lifetime).run(body)
+    try await withIdempotencyKey(key, lifetime: lifetime, keepingErrors: .all, body)
+  }
+
+  /// Like ``withIdempotencyKey(_:lifetime:_:)``, but keeps only some errors of methods. Use `.codable`
+  /// if a method may fail by a passing outage, so that a repeat runs it again.
+  @discardableResult
+  public nonisolated(nonsending) func withIdempotencyKey<Value>(
+    _ key: String, lifetime: Duration = .seconds(86400), keepingErrors keptErrors: KeptErrors,
+    _ body: nonisolated(nonsending) () async throws -> Value
+  ) async throws -> Value {
+    try await IdempotencyScope(key, lifetime: lifetime, keptErrors: keptErrors).run(body)
+  }
+
+  /// The idempotency key of a call that the current task makes next.
+  func nextKey(for request: Request) -> CallKey? {
+    let method = request.invocation.method
+    return IdempotencyScope.current?.nextKey(
+      for: types[request.actor.type]?.earlierNames[method]?.first ?? method, of: request.actor)
   }
 
   /// Makes a call of a client, or one with an idempotency key.
-  nonisolated(nonsending) func submitIdentified(_ request: Request, to shard: Int) async throws
+  nonisolated(nonsending) func submit(_ request: Request, key: CallKey?, to shard: Int) async throws
     -> SmallBytes
   {
-    let method = request.invocation.method
-    let key = IdempotencyScope.current?.nextKey(
-      for: types[request.actor.type]?.earlierNames[method] ?? method, of: request.actor)
     if let client { return try await client.call(request, key: key, to: shard) }
     return try await submit(
       key == nil ? request : CallIdentity(key: key).wrapping(request), to: shard)

@@ -1,8 +1,10 @@
 import CycladesOperations
 public import CycladesReplicated
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 public import Distributed
+import FoundationEssentials
 package import Logging
 
 #if ServiceLifecycle
@@ -36,6 +38,10 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   let backend: Backend
   /// Takes the place of the runtimes in a client.
   let client: ActorClient?
+  /// `nil` without data folders.
+  let releaseCheck: ReleaseCheck?
+  /// Replaces the wall clock.
+  let clock: (@Sendable () -> Date)?
   private let memory: MemoryLimit?
   /// Ends when every caller has been told of the stop.
   private let lifetime: Task<Void, Never>?
@@ -43,8 +49,11 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   init(
     node: NodeID, _ types: ActorTypes, _ options: ActorOptions, _ runtimes: [RuntimeHandle],
     _ backend: Backend, executor: any TaskExecutor = MethodExecutor.shared,
-    client: ActorClient? = nil
+    client: ActorClient? = nil, releaseCheck: ReleaseCheck? = nil,
+    clock: (@Sendable () -> Date)? = nil
   ) {
+    self.releaseCheck = releaseCheck
+    self.clock = clock
     self.client = client
     memory = options.storedBytesMax.map {
       MemoryLimit(bytesMax: $0, node: node, shards: options.shards)
@@ -53,12 +62,21 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     (self.runtimes, self.backend) = (runtimes, backend)
     lifetime = backend.finished.map { finished in
       Task.detached {
+        let scans = releaseCheck.map { check in
+          Task.detached(priority: .utility) { await check.run() }
+        }
         await finished()
+        scans?.cancel()
         for runtime in runtimes { runtime.abandon() }
       }
     }
+    let draining = Lock<Set<UInt32>>([])
     for (index, runtime) in runtimes.enumerated() {
       runtime.post {
+        $0.drains = ShardDrains(sharing: draining)
+        for type in types.all where !type.earlierNames.isEmpty {
+          $0.renames[type.name] = type.renames
+        }
         $0.memory = self.memory
         $0.start(index, of: runtimes, types.kinds, on: executor) { await self.perform($0) }
       }
@@ -71,7 +89,11 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     executor: any TaskExecutor, logger: Logger
   ) {
     let runtime = ActorRuntime(access, options, commandBytesMax: 16 << 20, logger: logger)
-    self.init(node: access.node, types, options, [.init(runtime)], Backend(), executor: executor)
+    let (runtimes, reactor) = ([RuntimeHandle(runtime)], Confined(access.reactor))
+    self.init(
+      node: access.node, types, options, runtimes, Backend(), executor: executor,
+      releaseCheck: ReleaseCheck(types, options, runtimes, logger: logger),
+      clock: { Date(timeIntervalSince1970: Double(reactor.value.wallClockMilliseconds) / 1000) })
   }
 
   package func abandon() { for runtime in runtimes { runtime.abandon() } }
@@ -86,15 +108,14 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   ///   - actors: The types of actors; the same on all nodes.
   ///   - options: The layout, timeouts and limits.
   /// - Throws: As `Sharded.start` and `Sharded.add` do; `badConfiguration` for a method that cannot
-  ///   be called, and `incompatibleVersion` for a pending timer that could not run. Nothing is left
-  ///   running then.
+  ///   be called, and `incompatibleVersion` if this release is new to the folder and cannot read a
+  ///   stored type, state or timer. Nothing is left running then.
   public static func start(
     _ configuration: ReplicatedConfiguration, actors: [any DurableActor.Type],
     options: ActorOptions = ActorOptions()
   ) async throws(ReplicationError) -> ActorCluster {
     let options = options.completed(by: configuration)
-    try options.validate()
-    let types = try ActorTypes(actors)
+    let types = try ActorTypes(actors, options)
     try await types.checkMethods()
     let (starting, monitor) = try await configuration.beginStart()
     defer { monitor.endStart() }
@@ -102,24 +123,28 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     let (configuration, isNew) = try await starting.findingCluster()
     var versioned = configuration
     versioned.appVersion = options.appVersion
+    versioned.holdsAppVersion = options.checksRelease && options.appVersion > 1
     let sharded = try await Sharded.start(
       ActorShard(), shards: options.shards, replicationFactor: options.replicationFactor,
       versioned)
     let runtimes: [RuntimeHandle]
+    let check: ReleaseCheck
     do {
-      if options.checksTimers { try await types.checkTimers(of: sharded, shards: options.shards) }
       runtimes = try await sharded.attach {
         .init(
           ActorRuntime(
             $0, options, commandBytesMax: configuration.commandBytesMax,
             logger: configuration.logger))
       }
+      check = ReleaseCheck(types, options, runtimes, logger: configuration.logger)
+      try await check.admit(in: configuration.directory)
     } catch {
       await sharded.stop()
       throw error
     }
     let backend = Backend(sharded: sharded, stop: sharded.stop, finished: sharded.finished)
-    let cluster = ActorCluster(node: configuration.node, types, options, runtimes, backend)
+    let cluster = ActorCluster(
+      node: configuration.node, types, options, runtimes, backend, releaseCheck: check)
     monitor.attach(actors: ActorSampler(cluster))
     sharded.services.register(.actors) { request throws(ReplicationError) in
       try await cluster.answer(client: request)
@@ -242,8 +267,10 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     }
   }
 
-  /// Hands this node's actors over and stops it. It stays in the cluster. Its running methods are
-  /// cancelled and run again elsewhere, and the calls that it has made throw. A client disconnects.
+  /// Hands this node's actors over and stops it. It stays in the cluster. A client disconnects.
+  ///
+  /// Running methods, and the calls that this node has made, get ``ActorOptions/drainTimeout`` to finish.
+  /// Then the methods are cancelled and run again elsewhere, and the calls throw.
   public func stop() async {
     await backend.stop()
     await lifetime?.value

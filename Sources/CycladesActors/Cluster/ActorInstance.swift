@@ -17,6 +17,34 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       (actor: isolated Actor, instance: ActorInstance, request: ChangeRequest) in
       try instance.change(of: actor, request)
     }
+    /// The initial value with which `check` fills in defaults.
+    private let checkedInitial = Mutex<[UInt8]?>(nil)
+
+    fileprivate func initialValue(in cluster: ActorCluster) async throws -> [UInt8] {
+      try await Actor(actorSystem: cluster).whenLocal { [codec] in try codec.encode($0.state) }!
+    }
+
+    /// Throws if an actor could not be activated with a state. It runs none of its methods.
+    nonisolated(nonsending) func check(
+      _ stored: StoredState, of address: ActorAddress, in cluster: ActorCluster
+    )
+      async throws
+    {
+      do {
+        _ = try StateLoader(stored, dropping: codec.dropped).decode(codec)
+      } catch  where codec.isIncremental {
+        if checkedInitial.withLock({ $0 == nil }) {
+          let turn = Turn()
+          turn.begin(address, callers: [])
+          let value = try await Turn.$current.withValue(turn) {
+            try await initialValue(in: cluster)
+          }
+          checkedInitial.withLock { $0 = value }
+        }
+        let values = checkedInitial.withLock { [$0!] }
+        _ = try StateLoader(stored, dropping: codec.dropped, initialValues: values).decode(codec)
+      }
+    }
   }
 
   /// `rollBack` replaces it.
@@ -36,21 +64,32 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     self.shared = shared
     memory = await Self.memory(shared, in: cluster)
     actor = Actor(actorSystem: cluster)
-    let constant = stored == nil ? try await constantInitial(in: cluster) : nil
-    try await actor.whenLocal { actor in try self.load(stored, constant, into: actor) }
+    guard let stored else {
+      let constant = try await constantInitial(in: cluster)
+      try await actor.whenLocal { try self.begin(constant, in: $0) }
+      return
+    }
+    // Defaults come second, so that a type's own handling of a missing field stays in force.
+    do {
+      try await actor.whenLocal { try self.load(stored, initialValues: nil, into: $0) }
+    } catch  where shared.codec.isIncremental {
+      let values = try await [shared.initialValue(in: cluster), shared.initialValue(in: cluster)]
+      try await actor.whenLocal { try self.load(stored, initialValues: values, into: $0) }
+    }
   }
 
-  private func load(_ stored: StoredState?, _ constant: SmallBytes?, into actor: isolated Actor)
+  private func begin(_ constant: SmallBytes?, in actor: isolated Actor) throws {
+    let bytes = try shared.codec.bytes(of: actor.state)
+    tracker = StateTracker(initial: bytes, isConstant: constant?.elementsEqual(bytes) == true)
+    save(actor.state, of: actor)
+  }
+
+  private func load(_ stored: StoredState, initialValues: [[UInt8]]?, into actor: isolated Actor)
     throws
   {
-    if let stored {
-      tracker = try StateTracker(stored, shared.codec) {
-        actor.state = $0
-        return actor.state
-      }
-    } else {
-      let bytes = try shared.codec.bytes(of: actor.state)
-      tracker = StateTracker(initial: bytes, isConstant: constant?.elementsEqual(bytes) == true)
+    tracker = try StateTracker(stored, shared.codec, initialValues: initialValues) {
+      actor.state = $0
+      return actor.state
     }
     save(actor.state, of: actor)
   }
@@ -100,7 +139,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     -> StateChange?
   {
     do {
-      if isSolelyOwned(&actor) { return try shared.change(actor, self, request) }
+      // The getter of a computed state may check that it runs on its actor.
+      if memory != nil, isSolelyOwned(&actor) { return try shared.change(actor, self, request) }
       return try await actor.whenLocal { try self.change(of: $0, request) }!
     } catch StateTracker.Refusal.tooLarge(let reason) {
       throw ActorError(.tooLarge, actor.id, .notDone, reason)

@@ -2,8 +2,8 @@ import CycladesState
 
 /// The keys of the stored actors of one type, from ``ActorCluster/keys(of:)``.
 public struct ActorKeys: AsyncSequence, Sendable {
-  fileprivate let cluster: ActorCluster
-  fileprivate let type: String
+  let cluster: ActorCluster
+  let type: String
 
   /// Begins a listing.
   public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(self) }

@@ -11,12 +11,14 @@ struct ActorSampler: MonitoredActors {
   private let runtimes: [RuntimeHandle]
   private let typeNames: [String]
   private let scanner: MailboxScanner
+  private let releaseCheck: ReleaseCheck?
 
   init(_ cluster: ActorCluster) {
     storedBytesMax = cluster.options.storedBytesMax
     runtimes = cluster.runtimes
     typeNames = cluster.types.all.map(\.name)
     scanner = MailboxScanner(runtimes)
+    releaseCheck = cluster.releaseCheck
   }
 
   func shards() async -> [UInt32: AppStatus.Actors] {
@@ -33,6 +35,7 @@ struct ActorSampler: MonitoredActors {
     let count = shards.values.reduce(0) { $0 + $1.mailboxCount }
     let scans = await scanner.scans(of: backlogged, mailboxCount: count, at: time)
     for shard in backlogged { scans[shard]?.complete(&shards[shard]!) }
+    for shard in shards.keys { shards[shard]?.releaseCheck = releaseCheck?.findings(in: shard) }
     return shards
   }
 
@@ -61,6 +64,15 @@ struct ActorSampler: MonitoredActors {
     set.gauge("actors_active", "Actors in memory on this node.", sum(\.active))
     set.gauge("actors_stored", "Actors with a state in the shards that it leads.", sum(\.stored))
     set.gauge("actor_messages_set_aside", "Set-aside messages in those shards.", sum(\.setAside))
+    let check = AppStatus.Actors(merging: shards).releaseCheck ?? .init()
+    set.gauge(
+      "actors_unreadable", "States and timers on this node that it cannot read.",
+      check.unreadableCount)
+    set.gauge(
+      "actor_types_unknown", "Types on this node that are neither listed nor retired.",
+      check.unknownTypes.count)
+    set.gauge(
+      "actor_shards_unchecked", "Replicas that this node has yet to check.", check.uncheckedShards)
     let led = AppStatus.Actors(merging: ledShards)
     for type in Set(typeNames).union(led.countByType.keys).sorted() {
       set.gauge(

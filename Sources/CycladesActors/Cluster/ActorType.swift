@@ -7,13 +7,20 @@ final class ActorType: Sendable {
   let name: String
   /// By the compiler's symbol, the name of a method.
   let methodNames: [String: String]
-  /// For renamed methods, the name that idempotency keys go on using.
-  let earlierNames: [String: String]
+  /// For renamed methods, by the current name, the earlier ones in ascending order. Idempotency keys go
+  /// on using the first.
+  let earlierNames: [String: [String]]
+  /// The qualified name of the Swift type.
+  let owner: String
   /// By current or earlier name.
   private let methods: [String: Method]
   /// The same, for a search by bytes.
   private let encodedMethods: [(name: SmallBytes, method: Method)]
   let pipelinesCalls: Bool
+  let concurrencyMax: Int?
+  /// Throws if an actor could not be activated with a state.
+  let checkState:
+    nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster) async throws -> Void
   let perform: nonisolated(nonsending) @Sendable (MethodRun, Method, ActorCluster) async -> Void
   private let dryRun: @Sendable (Method, Arguments, ActorCluster) async throws -> CallResult
 
@@ -40,16 +47,24 @@ final class ActorType: Sendable {
     }
     name = Actor.typeName
     pipelinesCalls = Actor.pipelinesCalls
-    earlierNames = Dictionary(Actor.renamedMethods.map { ($1, $0) }, uniquingKeysWith: min)
+    concurrencyMax = Actor.concurrentMethodsMax == .max ? nil : Actor.concurrentMethodsMax
+    earlierNames = Dictionary(grouping: Actor.renamedMethods, by: \.value).mapValues {
+      $0.map(\.key).sorted()
+    }
+    let (owner, shared) = (
+      LinkedMethod.plain(String(reflecting: Actor.self)), ActorInstance<Actor>.Shared()
+    )
+    self.owner = owner
     dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
-    perform = { [shared = ActorInstance<Actor>.Shared()] in
-      await ActorType.perform($0, $1, on: Actor.self, shared, $2)
+    perform = { await ActorType.perform($0, $1, on: Actor.self, shared, $2) }
+    checkState = { try await shared.check($0, of: $1, in: $2) }
+    if Actor.concurrentMethodsMax < 1 {
+      throw refusal("needs a positive `concurrentMethodsMax`")
     }
     guard (1...255).contains(name.utf8.count), !name.utf8.contains(UInt8(ascii: "/")) else {
       throw refusal("needs a `typeName` of 1 to 255 bytes without a slash")
     }
     var (methodNames, methods) = ([String: String](), [String: Method]())
-    let owner = LinkedMethod.plain(String(reflecting: Actor.self))
     for method in LinkedMethod.all where method.owner == owner {
       let entry = Method(
         method, isReadOnly: Actor.readOnlyMethods?.contains(method.name))
@@ -79,6 +94,14 @@ final class ActorType: Sendable {
     encodedMethods = methods.map { (SmallBytes(Array($0.utf8)), $1) }
   }
 
+  /// By each name of a renamed method, all its names in ascending order.
+  var renames: [String: [String]] {
+    earlierNames.reduce(into: [:]) { all, entry in
+      let names = (entry.value + [entry.key]).sorted()
+      for name in names { all[name] = names }
+    }
+  }
+
   func method(for work: Work) -> Method? {
     let name = work.methodName
     guard let method = encodedMethods.first(where: { $0.name.elementsEqual(name) })?.method else {
@@ -102,6 +125,7 @@ final class ActorType: Sendable {
         run.instance = instance
       }
     } catch {
+      cluster.releaseCheck?.recheck(shardOf: run.turn.actor)
       run.result = .failure(
         .coding,
         "its stored state does not decode as \(Actor.State.self): \(error). It is intact; make the "

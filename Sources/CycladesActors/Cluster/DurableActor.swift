@@ -42,7 +42,12 @@ public protocol DurableActor: DistributedActor where ActorSystem == ActorCluster
   /// undo what a method has seen, so it must not tell that to an outside service or an awaited actor.
   static var pipelinesCalls: Bool { get }
 
-  /// Encodes the state. Give your own to migrate it, or `.codable(dropping:)` after removing a field.
+  /// The most methods of this type that run at once on a node. The others wait in order, which does not
+  /// count towards ``ActorOptions/methodTimeout``.
+  static var concurrentMethodsMax: Int { get }
+
+  /// Encodes the state. Use `.codable(dropping:)` after removing a field, and `migrating(from:_:)` after
+  /// replacing the type.
   static var stateCodec: StateCodec<State> { get }
 
   /// Makes an instance. The compiler provides it if all properties have initial values.
@@ -58,6 +63,8 @@ extension DurableActor {
   public static var readOnlyMethods: Set<String>? { nil }
   /// False, so a method sees only committed state.
   public static var pipelinesCalls: Bool { false }
+  /// No limit.
+  public static var concurrentMethodsMax: Int { .max }
   /// The deterministic `Codable` encoding.
   public static var stateCodec: StateCodec<State> { .codable() }
 

@@ -2,6 +2,7 @@ import CycladesReplicated
 import CycladesReplication
 import CycladesState
 import CycladesTransport
+public import FoundationEssentials
 import Logging
 
 /// Actors for a unit test, which needs no port or folder and controls the time of timers.
@@ -18,14 +19,28 @@ public final class InMemoryActors: Sendable {
   /// The cluster, to pass to the code under test.
   public let cluster: ActorCluster
 
-  /// Starts a cluster of one node in memory.
-  public init(
+  /// The milliseconds by which the time has advanced.
+  private let elapsed = Lock<UInt64>(0)
+
+  /// Starts a cluster of one node in memory. Its ``ActorCluster/now`` stands still at the present.
+  public convenience init(
     _ actors: [any DurableActor.Type], options: ActorOptions = ActorOptions()
   ) async throws {
-    try options.validate()
+    // A whole second, so that differences of times are exact.
+    let now = Date(timeIntervalSince1970: Date().timeIntervalSince1970.rounded(.down))
+    try await self.init(actors, options: options, startingAt: now)
+  }
+
+  /// Starts a cluster whose ``ActorCluster/now`` stands still at a date.
+  public init(
+    _ actors: [any DurableActor.Type], options: ActorOptions = ActorOptions(),
+    startingAt start: Date
+  ) async throws {
     var single = options
     single.shards = 1
-    let (types, options, logger) = (try ActorTypes(actors), single, Logger(label: "cyclades"))
+    let (types, options, logger) = (
+      try ActorTypes(actors, options), single, Logger(label: "cyclades")
+    )
     try await types.checkMethods()
     let thread = try ReactorThread.start(name: "actors", logger: logger) { _ in }
     let runtime = try await thread.executor.withReactor {
@@ -35,16 +50,21 @@ public final class InMemoryActors: Sendable {
           logger: logger))
     }
     let backend = ActorCluster.Backend(stop: { thread.stop() }, finished: thread.finished)
-    cluster = ActorCluster(node: 1, types, options, [runtime], backend)
+    cluster = ActorCluster(
+      node: 1, types, options, [runtime], backend,
+      clock: { [elapsed] in start + Double(elapsed.withLock { $0 }) / 1000 })
     runtime.post { $0.manualTime = 0 }
   }
 
   private func withShard<Value: Sendable>(_ body: @escaping @Sendable (MemoryShard) -> Value) async
     -> Value?
   {
-    await cluster.runtimes[0].call { runtime in
+    await cluster.runtimes[0].call { [elapsed] runtime in
       let shard = runtime.access as! MemoryShard
-      defer { runtime.manualTime = shard.time }
+      defer {
+        runtime.manualTime = shard.time
+        elapsed.withLock { $0 = shard.time }
+      }
       return body(shard)
     }
   }
@@ -56,7 +76,7 @@ public final class InMemoryActors: Sendable {
     }
   }
 
-  /// Moves the time of timers forward. Each that falls due runs at its own time, and settles.
+  /// Moves ``ActorCluster/now`` forward. Each timer that falls due runs at its own time, and settles.
   public func advanceTime(by duration: Duration) async {
     guard let end = await withShard({ $0.time + duration.logMilliseconds }) else { return }
     repeat { await settle() } while await withShard({ $0.step(towards: end) }) == true
@@ -105,6 +125,9 @@ final class MemoryShard: ShardAccess {
   }
 
   var reachableNodes: [NodeID] { [node] }
+  var lowestDeclaredVersion: Int? { machine.appVersion }
+  func isTransferring(shard: UInt32) -> Bool { false }
+  func holdAppVersion(_ isHeld: Bool) {}
   func leader(of shard: UInt32) -> NodeID? { node }
   func knownLeader(of shard: UInt32) -> NodeID? { node }
   func term(of shard: UInt32) -> UInt64? { term }

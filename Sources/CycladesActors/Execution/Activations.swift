@@ -6,6 +6,8 @@ import CycladesTransport
 struct ActorKind: Sendable {
   let index: Int
   let pipelinesCalls: Bool
+  /// See `DurableActor.concurrentMethodsMax`.
+  var concurrencyMax: Int?
 }
 
 /// An actor in memory at the leader of its shard.
@@ -26,6 +28,8 @@ final class Activation: @unchecked Sendable {
     /// What is left of `storedBytesMax`.
     var room = Int.max
   }
+
+  enum Permit { case notNeeded, awaited, held }
 
   let actor: ActorAddress
   /// The encoding of `actor`.
@@ -51,6 +55,10 @@ final class Activation: @unchecked Sendable {
   var prefersMessage = false
   /// Whether its leader watches `retries`.
   var isBackingOff = false
+  /// Whether a drain has held its work back.
+  var isHeld = false
+  /// Its place in the `MethodLimiter`.
+  var permit = Permit.notNeeded
   var retries = MessageRetries()
   fileprivate var isRecent = false
 

@@ -13,13 +13,15 @@ import Synchronization
 @safe final class MethodExecutor: TaskExecutor {
   static let shared = MethodExecutor()
 
-  /// Unchecked: its variables are used under the pool's lock, and `isQueueing` only by itself.
+  /// Unchecked: its variables are used under the pool's lock, and `isQueueing` and `budget` only by itself.
   private final class PoolThread: @unchecked Sendable {
     var isRunning = false
     /// When `supervise` first saw its current job.
     var seen: (job: UInt, at: ContinuousClock.Instant)?
     /// Whether it exits after its current job.
-    var isReplaced = false
+    let isReplaced = Atomic(false)
+    /// The hops and methods that are left of its slice.
+    var budget = 0
     /// Its `stat` file in /proc.
     var status: Int32 = -1
     var isQueueing = false
@@ -86,7 +88,9 @@ import Synchronization
   private static let blockedAfter = Duration.milliseconds(1)
   private static let stuckAfter = Duration.milliseconds(250)
   private static let replacedMax = 64
-  /// After this many hops in a row, a thread serves the queue.
+  /// The hops and methods after which a worker gives way to the queue, between two methods.
+  private static let sliceLength = 1024
+  /// A method that takes this many further hops without a pause gives way too.
   private static let hopsMax = 4096
 
   private var current: PoolThread? {
@@ -116,6 +120,13 @@ import Synchronization
     current?.isQueueing = false
   }
 
+  /// Counts a method that the current task is about to start; false if it should give way instead.
+  func admitsMethod() -> Bool {
+    guard let thread = current else { return true }
+    thread.budget -= 1
+    return thread.budget > 0 && !thread.isReplaced.load(ordering: .relaxed)
+  }
+
   /// Replaces stuck threads, and wakes one for a job that waits. Call it periodically.
   func supervise() {
     let now = ContinuousClock.now
@@ -126,11 +137,11 @@ import Synchronization
         let age = now - thread.seen!.at
         guard age >= Self.blockedAfter else { continue }
         if let waiting = thread.exchangeNext(nil) { pool.jobs.append(waiting) }
-        guard !thread.isReplaced, !pool.jobs.isEmpty, !pool.canWake,
+        guard !thread.isReplaced.load(ordering: .relaxed), !pool.jobs.isEmpty, !pool.canWake,
           pool.replacedCount < Self.replacedMax,
           age >= Self.stuckAfter || thread.isBlocked
         else { continue }
-        thread.isReplaced = true
+        thread.isReplaced.store(true, ordering: .relaxed)
         pool.replacedCount += 1
       }
       return pool.wakeup()
@@ -168,7 +179,9 @@ import Synchronization
 
   private func run(_ first: UnownedJob, on thread: PoolThread) {
     var job = first
-    for _ in 0..<Self.hopsMax {
+    thread.budget = Self.sliceLength
+    while thread.budget > -Self.hopsMax {
+      thread.budget -= 1
       thread.jobCount.store(thread.jobCount.load(ordering: .relaxed) &+ 1, ordering: .relaxed)
       unsafe job.runSynchronously(on: asUnownedTaskExecutor())
       guard let next = thread.exchangeNext(nil) else { return }
@@ -180,7 +193,7 @@ import Synchronization
   /// `nil` if the thread is to exit. Without a job it counts as idle.
   private func next(for thread: PoolThread, hasWoken: Bool) -> (UnownedJob?, Wakeup?)? {
     pool.withLock { pool in
-      guard !thread.isReplaced else {
+      guard !thread.isReplaced.load(ordering: .relaxed) else {
         pool.replacedCount -= 1
         pool.threads.removeAll { $0 === thread }
         return nil

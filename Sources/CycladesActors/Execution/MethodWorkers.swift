@@ -5,9 +5,9 @@ import Synchronization
 
 /// Runs the jobs of a reactor's actors, with one hop to a thread and one back for each batch.
 ///
-/// One worker runs a whole batch. While jobs or outcomes wait, a *spare* worker is queued behind it
-/// on the executor. That one starts when a method suspends, or on another thread when a method takes
-/// long, and so no method holds up the rest of its batch.
+/// One worker runs a batch, or as much as its thread admits. While jobs or outcomes wait, a *spare*
+/// worker is queued behind it on the executor. That one starts when a method suspends, or on another
+/// thread when a method takes long, and so no method holds up the rest of its batch.
 final class MethodWorkers: Sendable {
   typealias Perform = nonisolated(nonsending) @Sendable (MethodRun) async -> Void
 
@@ -237,7 +237,7 @@ final class MethodWorkers: Sendable {
 
   /// Hands in the outcome of a worker's last run, and begins its next; false if there is none.
   private func advance(_ run: MethodRun) -> Bool {
-    let mayStart = !Task.isCancelled && !isDying
+    let mayStart = !Task.isCancelled && !isDying && pool?.admitsMethod() != false
     // The app's deinitializers must not run under the lock.
     let instance = run.instance
     var (notifies, needsSpare) = (false, false)

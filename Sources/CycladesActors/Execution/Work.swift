@@ -66,10 +66,14 @@ final class Work: @unchecked Sendable {
   }
 
   /// Replaces the invocation with the one that it wraps, if any.
-  func unwrapIdentity() -> CallIdentity? {
-    guard let (identity, offset) = invocation.withBytes({ CallIdentity.unwrap($0) }) else {
+  ///
+  /// - Parameter renames: See `CallKey.findAliases`.
+  func unwrapIdentity(renames: [String: [String]]?) -> CallIdentity? {
+    guard case (var identity, let offset)? = invocation.withBytes({ CallIdentity.unwrap($0) })
+    else {
       return nil
     }
+    if let renames { identity.key?.findAliases(in: renames) }
     invocation = invocation[offset..<invocation.count]
     if extras == nil { extras = Extras() }
     extras?.identity = identity
@@ -78,7 +82,7 @@ final class Work: @unchecked Sendable {
   }
 
   /// The idempotency key under which the result is to be kept.
-  var keptKey: CallKey? { key.flatMap { CallResult(decoding: result).isFromMethod ? $0 : nil } }
+  var keptKey: CallKey? { key.flatMap { $0.keeps(CallResult(decoding: result)) ? $0 : nil } }
 
   func begin(_ message: Message, _ permit: SuspectPermit?) {
     invocation = SmallBytes(Reply.bytes(message.invocation.append))
@@ -165,6 +169,15 @@ struct WorkQueue {
     first = work.next.take()
     if first == nil { last = nil }
     return work
+  }
+
+  /// Removes and returns the matching ones. Both queues keep their order.
+  mutating func extract(where isTaken: (Work) -> Bool) -> WorkQueue {
+    var (rest, taken) = (exchange(&self, with: WorkQueue()), WorkQueue())
+    while let work = rest.popFirst() {
+      if isTaken(work) { taken.append(work) } else { append(work) }
+    }
+    return taken
   }
 
   /// Unlinks one at a time, because releasing a long list would overflow the stack.

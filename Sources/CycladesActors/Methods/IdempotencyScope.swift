@@ -14,6 +14,7 @@ final class IdempotencyScope: Sendable {
 
   private let key: String
   private let lifetime: UInt64
+  private let keptErrors: KeptErrors
   /// The calls so far; `nil` once the body has returned.
   private let counts = Mutex<[Target: Int]?>([:])
 
@@ -21,9 +22,10 @@ final class IdempotencyScope: Sendable {
     isInUse.load(ordering: .relaxed) ? innermost : nil
   }
 
-  init(_ key: String, lifetime: Duration) throws(ReplicationError) {
+  init(_ key: String, lifetime: Duration, keptErrors: KeptErrors) throws(ReplicationError) {
     _ = try IdempotencyKey.named(key, lifetime: lifetime)
     self.key = key
+    self.keptErrors = keptErrors
     self.lifetime = lifetime.logMilliseconds
   }
 
@@ -40,7 +42,9 @@ final class IdempotencyScope: Sendable {
     counts.withLock { counts in
       let target = Target(actor: actor, method: method)
       counts?[target, default: 0] += 1
-      return counts?[target].map { CallKey(name: "\(method)\($0):\(key)", lifetime: lifetime) }
+      return counts?[target].map {
+        CallKey(name: "\(method)\($0):\(key)", lifetime: lifetime, keptErrors: keptErrors)
+      }
     }
   }
 }

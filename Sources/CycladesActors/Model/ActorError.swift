@@ -61,6 +61,12 @@ public struct ActorError: Error, CustomStringConvertible {
     self.message = message
   }
 
+  /// Whether the actor's node lacks the method that was called, so that nothing has run.
+  var isOfMissingMethod: Bool {
+    // A method's error has the code of the call that failed inside it. Every release marks it so.
+    code == .unknownMethod && outcome == .notDone && !message.hasPrefix(CallResult.nestedPrefix)
+  }
+
   /// One line with the actor, the outcome and the cause.
   public var description: String { "\(actor) (\(outcome.rawValue)): \(message)" }
 }
@@ -71,6 +77,9 @@ enum CallResult: Sendable {
   /// A `Codable` error of the app, with the mangled name of its type.
   case thrown(type: String, [UInt8], description: String)
   case failure(ActorError.Code, ActorError.Outcome, String)
+
+  /// Part of the format: it tells a method's failed call from a refusal of the method itself.
+  fileprivate static let nestedPrefix = "the method failed because of "
 
   static func failure(_ code: ActorError.Code, _ message: String) -> CallResult {
     .failure(code, .notDone, message)
@@ -84,7 +93,7 @@ enum CallResult: Sendable {
       return .thrown(type: name, bytes, description: "\(error)")
     }
     if let inner = error as? ActorError {
-      self = .failure(inner.code, "the method failed because of \(inner)")
+      self = .failure(inner.code, Self.nestedPrefix + inner.description)
     } else if let codable = error as? any Codable & Error, let result = encode(codable) {
       self = result
     } else {
@@ -94,7 +103,7 @@ enum CallResult: Sendable {
 
   var isValue: Bool { if case .value = self { true } else { false } }
 
-  /// Whether the method itself has returned or thrown this, so that an idempotency key keeps it.
+  /// Whether the method itself has returned or thrown this.
   var isFromMethod: Bool {
     if case .failure(let code, _, _) = self { code == .threw } else { true }
   }

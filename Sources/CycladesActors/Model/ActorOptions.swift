@@ -13,6 +13,9 @@ public struct ActorOptions: Sendable {
   public var callTimeout = Duration.seconds(60)
   /// How long a method may run. Then its task is cancelled, and its changes are discarded.
   public var methodTimeout = Duration.seconds(30)
+  /// How long a stop or a move of a shard waits for running methods. Then they are cancelled, and run
+  /// again at the next leader.
+  public var drainTimeout = Duration.seconds(10)
   /// An actor without calls is evicted from memory after one to two times this long.
   public var idleTimeout = Duration.seconds(120)
   /// About how many idle actors a node keeps active. Beyond that they are evicted earlier.
@@ -33,9 +36,17 @@ public struct ActorOptions: Sendable {
   public var mailboxMax = 10_000
   /// A message or timer is set aside when it has failed this often; `nil` retries it without end.
   public var messageAttemptsMax: Int?
-  /// Whether a node refuses to start with a pending timer whose method or arguments it does not
-  /// know. Otherwise that timer fails when it fires.
+  /// Whether a new release refuses to start, and holds the app version back, if it cannot read the
+  /// stored actors. The status reports them either way.
+  public var checksRelease = true
+  /// Whether that includes pending timers whose method or arguments it does not know. Such a timer
+  /// fails when it fires.
   public var checksTimers = true
+  /// The names of stored types that the app no longer has. Their states stay until they are deleted,
+  /// and their messages and timers are set aside.
+  public var retiredTypes: Set<String> = []
+  /// What methods get from ``ActorCluster/dependency(_:)``.
+  public var dependencies = ActorDependencies()
 
   package var plantedBug: ActorBug?
 
@@ -61,6 +72,7 @@ public struct ActorOptions: Sendable {
     let isValid: KeyValuePairs<String, Bool> = [
       "callTimeout": callTimeout > .zero && callTimeout <= CallKeys.timeoutMax,
       "methodTimeout": methodTimeout > .zero, "idleTimeout": idleTimeout > .zero,
+      "drainTimeout": drainTimeout >= .zero && drainTimeout <= CallKeys.timeoutMax,
       "activationsMax": activationsMax > 0, "stateBytesMax": stateBytesMax > 0,
       "collectionBytesMax": collectionBytesMax > 0,
       "storedBytesMax": storedBytesMax.map { $0 > 0 } ?? true,
@@ -68,7 +80,7 @@ public struct ActorOptions: Sendable {
       "mailboxMax": mailboxMax > 0, "messageAttemptsMax": messageAttemptsMax.map { $0 > 0 } ?? true,
     ]
     guard let name = isValid.first(where: { !$0.value })?.key else { return }
-    let limit = name == "callTimeout" ? ", and at most 30 minutes" : ""
+    let limit = name == "callTimeout" || name == "drainTimeout" ? ", and at most 30 minutes" : ""
     throw ReplicationError(
       .badConfiguration, "`ActorOptions.\(name)` must be positive\(limit) (not done)")
   }
@@ -98,4 +110,8 @@ package enum ActorBug: CaseIterable, Sendable {
   case throwKeepsEntries
   /// A call does not wait for another with the same idempotency key.
   case concurrentKeyRunsTwice
+  /// An idempotency key is looked up under one name of its method.
+  case keyHasOneName
+  /// A release that has run on a folder is checked as a new one.
+  case restartIsRefused
 }

@@ -242,7 +242,9 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   }
 
   /// The timers whose methods have yet to run, given the machine's scheduled commands.
-  func pendingTimers(_ commands: [[UInt8]]) -> [(name: String, message: Envelope)] {
+  func pendingTimers(_ commands: [[UInt8]], mailboxesMax: Int = .max)
+    -> [(name: String, message: Envelope)]
+  {
     let coder = CommandCoder<ActorShard>()
     var found: [(name: String, message: Envelope)] = []
     for bytes in commands {
@@ -251,7 +253,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       }
       found.append((name, message))
     }
-    for (path, mailbox) in mailboxes {
+    for (path, mailbox) in AnySequence(mailboxes).prefix(mailboxesMax) {
       found += mailbox.timerMessages.map {
         ($0.timer!.text, Envelope(actor: ActorAddress(path: path), invocation: $0.invocation))
       }

@@ -1,5 +1,15 @@
 import CycladesState
 
+/// Which errors of a method an idempotency key keeps. After any other, a repeat runs the method again.
+public enum KeptErrors: Sendable {
+  /// Every error that the method throws.
+  case all
+  /// The app's `Codable` errors, but not such ones as those of a network library.
+  case codable
+  /// Only results are kept.
+  case never
+}
+
 /// The idempotency key of one call to an actor.
 ///
 /// A shard keeps its result among the machine's idempotency keys, under a name that begins with the
@@ -9,13 +19,38 @@ struct CallKey: Sendable {
   var name: String
   /// In milliseconds of log time.
   var lifetime: UInt64
+  var keptErrors = KeptErrors.all
+  /// At the leader, if the method was renamed: this key under each of its names, sorted. Releases differ
+  /// in which of them they use.
+  private(set) var aliases: [String] = []
+
+  init(name: String, lifetime: UInt64, keptErrors: KeptErrors = .all) {
+    self.name = name
+    self.lifetime = lifetime
+    self.keptErrors = keptErrors
+  }
 
   var byteCount: Int { 12 + name.utf8.count }
 
+  /// - Parameter renames: By each name of a renamed method, all its names.
+  mutating func findAliases(in renames: [String: [String]]) {
+    guard let last = name.utf8.firstIndex(of: UInt8(ascii: ")")) else { return }
+    let rest = String(decoding: name.utf8[last...].dropFirst(), as: UTF8.self)
+    aliases = renames[String(decoding: name.utf8[...last], as: UTF8.self)]?.map { $0 + rest } ?? []
+  }
+
+  func keeps(_ result: CallResult) -> Bool {
+    switch result {
+    case .value: true
+    case .thrown: keptErrors != .never
+    case .failure(let code, _, _): code == .threw && keptErrors == .all
+    }
+  }
+
   /// The names of `IdempotencyKey` begin with other letters.
-  func storedName(for actor: ActorAddress) -> String {
+  func storedName(for actor: ActorAddress, alias: String? = nil) -> String {
     let path = actor.path.text
-    return "a\(path.utf8.count):\(path)\(name)"
+    return "a\(path.utf8.count):\(path)\(alias ?? name)"
   }
 
   /// `nil` for another kind of key.

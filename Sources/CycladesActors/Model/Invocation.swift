@@ -13,6 +13,14 @@ struct Invocation: Codable, Sendable {
   var byteCount: Int { method.utf8.count + arguments.bytes.count - 4 * arguments.count }
   var encodedByteCount: Int { 8 + method.utf8.count + arguments.bytes.count }
 
+  /// The same call under an earlier name; `nil` if that lacks a parameter for which it has a value.
+  func renamed(to name: String) -> Invocation? {
+    let (all, arity) = (Array(arguments), name.utf8.count { $0 == UInt8(ascii: ":") })
+    let none = SmallBytes([Format.Tag.null.rawValue])
+    guard all.dropFirst(arity).allSatisfy({ $0.elementsEqual(none) }) else { return nil }
+    return Invocation(method: name, arguments: Arguments(Array(all.prefix(arity))))
+  }
+
   func append(to output: inout Reply) {
     output.append(field: method)
     output.append(littleEndian: UInt32(arguments.count))

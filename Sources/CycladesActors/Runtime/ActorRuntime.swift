@@ -34,6 +34,11 @@ final class ActorRuntime {
   /// The log time of actors in memory, which their test controls.
   var manualTime: UInt64?
   private(set) var kinds: [String: ActorKind] = [:]
+  /// By type, and by each name of a renamed method: all names of that method.
+  var renames: [String: [String: [String]]] = [:]
+  var drains = ShardDrains()
+  /// `nil` if no type limits its concurrency, and after the end.
+  private(set) var limiter: MethodLimiter?
   /// Read once for each batch of calls.
   private(set) var wallClockMilliseconds: UInt64 = 0
   private(set) var calls: OutgoingCalls!
@@ -98,6 +103,7 @@ final class ActorRuntime {
     workers = MethodWorkers(
       on: executor, node: node, perform: perform, notify: siblings[index].notifyOfOutcomes)
     if !reactor.isSimulated { crashes = CrashResponder(self) }
+    limiter = MethodLimiter(self)
     calls = OutgoingCalls(self)
     backpressure = Backpressure(self)
     router = RecordRouter(self)
@@ -118,6 +124,7 @@ final class ActorRuntime {
   func abandon() {
     isFlushScheduled = true
     frames = Frames { _, _ in }
+    limiter = nil
     for term in terms { term?.end() }
     calls.take()?.abandon()
     workers.take()?.stop()

@@ -10,7 +10,7 @@ struct IdentifiedCalls {
 
     init(_ identity: CallIdentity, _ actor: ActorAddress) {
       self =
-        identity.key.map { .key(actor, ExactString($0.name)) }
+        identity.key.map { .key(actor, ExactString($0.aliases.first ?? $0.name)) }
         ?? .client(actor, identity.client?.id)
     }
   }
@@ -45,6 +45,10 @@ extension TypedMachine<ActorShard> {
       return kept.sequence == id.sequence
         ? kept.result : CallResult.failure(.timeout, .unknown, "its client has given it up").encoded
     }
-    return identity.key.flatMap { effects.reply(for: $0.storedName(for: actor), at: time)?.reply }
+    guard let key = identity.key else { return nil }
+    func result(as name: String) -> SmallBytes? {
+      effects.reply(for: key.storedName(for: actor, alias: name), at: time)?.reply
+    }
+    return result(as: key.name) ?? key.aliases.lazy.compactMap(result).first
   }
 }

@@ -284,6 +284,18 @@ final class OutgoingCalls {
     free = calls.value.indices.reversed().filter { calls.value[$0].sequence == 0 }
   }
 
+  /// Returns a test of whether a task's call that was made so far still waits for another node.
+  func pendingElsewhere() -> () -> Bool {
+    { [self, last = sequence] in
+      let others = runtime.access.reachableNodes.filter { $0 != runtime.node }
+      return calls.value.contains { call in
+        if case .closure = call.waiter { return false }
+        return call.sequence != 0 && call.sequence <= last
+          && route(to: call.shard).map(others.contains) == true
+      }
+    }
+  }
+
   func abandon() {
     window = SendWindow()
     for index in open(where: { _ in true }) { fail(index, .interrupted, "the node has stopped") }

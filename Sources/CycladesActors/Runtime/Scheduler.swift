@@ -12,7 +12,9 @@ final class Scheduler {
   private var ready: [Activation] = []
   /// Those with a message that waits to be retried.
   private var backingOff: [Activation] = []
-  private var runningCount = 0
+  /// Those whose work a drain holds back.
+  private var held: [Activation] = []
+  private(set) var runningCount = 0
   /// The last event that was searched for arrivals.
   private var arrivalsThrough: UInt64 = 0
   private var scratch = Reply()
@@ -101,6 +103,10 @@ final class Scheduler {
       activation.isBackingOff = activation.retries.dueAt != nil
     }
     backingOff.removeAll { !$0.isBackingOff }
+    for activation in exchange(&held, with: []) {
+      activation.isHeld = false
+      wake(activation)
+    }
     var evicted = activations.evictIfDue(
       at: now, after: runtime.options.idleTimeout, countMax: activationsMax)
     runtime.workers?.discard(&evicted)
@@ -109,6 +115,7 @@ final class Scheduler {
   /// Cancels the methods that run, and evicts all actors.
   func stop() {
     runtime.cancelJobs(of: shard)
+    runtime.limiter?.releaseAll(of: shard)
     var instances = activations.takeInstances()
     runtime.workers?.discard(&instances)
   }
@@ -125,8 +132,14 @@ final class Scheduler {
     let now = runtime.reactor.now
     var replica: ActorShard?
     let room = runtime.memory?.room ?? .max
-    for activation in ready {
+    let (limiter, drainAdmits) = (runtime.limiter, runtime.drains.admission(in: shard, runtime))
+    // A permit that is passed on makes another actor ready.
+    var position = 0
+    while position < ready.count {
+      let activation = ready[position]
+      position += 1
       activation.isReady = false
+      defer { if !activation.isRunning { limiter?.release(activation) } }
       if activation.heldByteCount >= Activation.heldBytesMax { continue }
       let runsAhead = isUpgraded && activation.kind?.pipelinesCalls == true
       if activation.uncommittedCount > 0 {
@@ -144,13 +157,23 @@ final class Scheduler {
         activation.callCount -= 1
         expired(activation.queue.popFirst()!, activation)
       }
-      if activation.mayHaveMessages, activation.uncommittedCount == 0,
+      var admits = drainAdmits
+      if admits != nil {
+        if !exchange(&activation.isHeld, with: true) { held.append(activation) }
+      } else if let limiter, !limiter.acquire(for: activation) {
+        // A method that holds a permit awaits such a call, which could otherwise deadlock.
+        admits = { $0.callers.contains { $0.type == activation.actor.type } }
+      } else if activation.mayHaveMessages, activation.uncommittedCount == 0,
         activation.prefersMessage || activation.queue.isEmpty
       {
         takeMessages(of: activation, replica!.mailbox(of: activation.actor), runsAhead: runsAhead)
       }
       let runsCalls = activation.job.isEmpty
-      if runsCalls { swap(&activation.job, &activation.queue) }
+      if let admits {
+        activation.job = activation.queue.extract(where: admits)
+      } else if runsCalls {
+        swap(&activation.job, &activation.queue)
+      }
       if activation.job.isEmpty { continue }
       if activation.instance == nil {
         runtime.counts.activations += 1
@@ -202,6 +225,7 @@ final class Scheduler {
   func jobEnded(_ activation: Activation) {
     runningCount -= 1
     activation.isRunning = false
+    runtime.limiter?.release(activation)
     if activation.rules.runsCalls {
       activation.queue.prepend(exchange(&activation.job, with: WorkQueue()))
     } else {

@@ -44,6 +44,9 @@ final class ShardLeader {
 
   var isIdle: Bool { scheduler.isIdle && gate.batches.isEmpty && !hasNewEvents && relay.isIdle }
 
+  /// Whether every method that has started has also committed.
+  var isDrained: Bool { scheduler.runningCount == 0 && gate.batches.allSatisfy(\.works.isEmpty) }
+
   /// Sends all callers elsewhere, and discards what methods still produce.
   func resign() {
     if exchange(&hasResigned, with: true) { return }
@@ -126,7 +129,10 @@ final class ShardLeader {
     work.begin(record, from: origin, at: now)
     calls.insert(work, id)
     activation.callCount += 1
-    if CallIdentity.mayWrap(record.invocation), let identity = work.unwrapIdentity() {
+    if CallIdentity.mayWrap(record.invocation),
+      let identity = work.unwrapIdentity(
+        renames: runtime.bug == .keyHasOneName ? nil : runtime.renames[activation.actor.type])
+    {
       let isFirst =
         runtime.bug == .concurrentKeyRunsTwice
         || identified.begin(work, identity, of: activation.actor)
@@ -319,7 +325,11 @@ final class ShardLeader {
 
   /// After how many failures of this kind the message is set aside.
   private func failuresMax(of work: Work) -> Int? {
-    work.blame.map { $0 == .trapped ? 1 : Self.suspicionsMax } ?? runtime.options.messageAttemptsMax
+    if let type = work.activation?.actor.type, runtime.options.retiredTypes.contains(type) {
+      return 1
+    }
+    return work.blame.map { $0 == .trapped ? 1 : Self.suspicionsMax }
+      ?? runtime.options.messageAttemptsMax
   }
 
   /// Counts a message's failure in the log. Without a limit only the first is counted, which tells

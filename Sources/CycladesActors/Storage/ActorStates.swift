@@ -20,6 +20,20 @@ struct ActorStates: Sendable {
     return index(of: name.rawSpan).map { types[$0].table.keys(from: cursor) } ?? KeyPage(keys: [])
   }
 
+  /// A page of the states of a type, and where the next begins.
+  func states(ofType type: String, from cursor: KeyCursor?, keyBytesTarget: Int) -> (
+    states: [(key: String, state: StoredState)], next: KeyCursor?
+  ) {
+    let name = Array(type.utf8)
+    guard let index = index(of: name.rawSpan) else { return ([], nil) }
+    let page = types[index].table.keys(from: cursor, bytesTarget: keyBytesTarget)
+    let states = page.keys.compactMap { key in
+      let bytes = Array(key.utf8)
+      return types[index].table.state(of: bytes.rawSpan).map { (key: key, state: $0) }
+    }
+    return (states, page.next)
+  }
+
   var countByType: [String: Int] {
     types.reduce(into: [:]) { counts, type in
       let name = type.name.withBytes { String(decoding: [UInt8](copying: $0), as: UTF8.self) }

@@ -5,6 +5,9 @@ import Synchronization
 final class StateLoader: ReferenceResolver {
   private let stored: StoredState
   private let dropped: Set<String>?
+  /// If missing fields get defaults: two encoded initial values, or none for an entry. The two differ
+  /// if a default is random.
+  private var initialValues: [[UInt8]]?
   private let path: [Int]
   /// By ordinal. One that the type has not opened is an empty placeholder.
   private var opened: [any ReferableCollection]
@@ -18,7 +21,11 @@ final class StateLoader: ReferenceResolver {
 
   var scope: ReferenceScope { stored.collections.isEmpty && path.isEmpty ? .none : .durable }
 
-  init(_ stored: StoredState, dropping dropped: Set<String>?, path: [Int] = []) {
+  init(
+    _ stored: StoredState, dropping dropped: Set<String>?, initialValues: [[UInt8]]? = nil,
+    path: [Int] = []
+  ) {
+    self.initialValues = initialValues
     self.stored = stored
     self.dropped = dropped
     self.path = path
@@ -34,6 +41,7 @@ final class StateLoader: ReferenceResolver {
     guard let first = try migratedBytes(of: value, codec) else {
       return (value, CommittedValue(bytes: stored.bytes, collections: committed))
     }
+    initialValues?.reverse()
     value = install(try decode(codec))
     let second = try migratedBytes(of: value, codec)
     if first.all != second?.all { dependsOnChance = true }
@@ -57,8 +65,8 @@ final class StateLoader: ReferenceResolver {
     }
   }
 
-  private func decode<Value>(_ codec: StateCodec<Value>) throws -> Value {
-    if stored.collections.isEmpty { return try stored.bytes.withBytes { try codec.decode($0) } }
+  func decode<Value>(_ codec: StateCodec<Value>) throws -> Value {
+    if stored.collections.isEmpty { return try decode(stored.bytes, codec, resolver: nil) }
     guard stored.bytes.count > 0 else {
       throw StateCodingError("a commit did not fit the stored state")
     }
@@ -66,12 +74,27 @@ final class StateLoader: ReferenceResolver {
     for _ in 0..<8 where codec.isIncremental {
       let count = inlined.count
       let bytes = count == 0 ? stored.bytes : try stored.inlining(where: inlined.contains)
-      let result = Result { try bytes.withBytes { try codec.decode($0, resolver: self) } }
+      let result = Result { try decode(bytes, codec, resolver: self) }
       if inlined.count > count { continue }
       if case .failure = result, !hasUnreadableEntry { break }
       return try result.get()
     }
-    return try stored.inlining { _ in true }.withBytes { try codec.decode($0) }
+    return try decode(stored.inlining { _ in true }, codec, resolver: nil)
+  }
+
+  private func decode<Value>(
+    _ bytes: SmallBytes, _ codec: StateCodec<Value>, resolver: StateLoader?
+  )
+    throws -> Value
+  {
+    try bytes.withBytes { bytes -> Value in
+      if let initialValues {
+        let defaults = FieldDefaults(initial: initialValues.first)
+        return try codec.decode(bytes, resolver: resolver, defaults: defaults)
+      }
+      guard let resolver else { return try codec.decode(bytes) }
+      return try codec.decode(bytes, resolver: resolver)
+    }
   }
 
   func needsElements(of reference: CollectionReference) { inlined.insert(reference.ordinal) }
@@ -103,7 +126,9 @@ final class StateLoader: ReferenceResolver {
       if codec.isLossless, source.collections.isEmpty {
         entry = try source.bytes.withBytes { try codec.decode($0) }
       } else {
-        let loader = StateLoader(source, dropping: dropped, path: path + [ordinal, slot])
+        let loader = StateLoader(
+          source, dropping: dropped, initialValues: initialValues.map { _ in [] },
+          path: path + [ordinal, slot])
         (entry, value) = try loader.load(codec)
         if loader.dependsOnChance { dependsOnChance = true }
       }

@@ -82,10 +82,10 @@ struct StateTable: Sendable {
 extension StateTable {
   /// Scans in the order of the reversed hash bits, as Redis' `SCAN` does, so a split neither hides
   /// nor repeats a key. The cursor of another replica starts over.
-  func keys(from cursor: KeyCursor?) -> KeyPage {
+  func keys(from cursor: KeyCursor?, bytesTarget: Int = KeyPage.bytesTarget) -> KeyPage {
     var hash = cursor?.table == identity ? cursor!.hash : 0
     var keys: [String] = []
-    var room = KeyPage.bytesTarget
+    var room = bytesTarget
     while room > 0 {
       let page = page(of: hash)
       room -= KeyPage.overhead

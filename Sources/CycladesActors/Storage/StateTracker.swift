@@ -28,8 +28,11 @@ struct StateTracker {
     origin = isConstant ? .code : .chance
   }
 
-  init<State>(_ stored: StoredState, _ codec: StateCodec<State>, install: (State) -> State) throws {
-    let loader = StateLoader(stored, dropping: codec.dropped)
+  init<State>(
+    _ stored: StoredState, _ codec: StateCodec<State>, initialValues: [[UInt8]]? = nil,
+    install: (State) -> State
+  ) throws {
+    let loader = StateLoader(stored, dropping: codec.dropped, initialValues: initialValues)
     committed = try loader.load(codec, install: install).1
     wasStored = true
     if committed.isStale || committed.hasStaleEntries {
@@ -40,10 +43,11 @@ struct StateTracker {
   /// Whether the state is stored even if the method has left it as it was.
   ///
   /// An assignment of the same value cannot be told from none. So a state that is not stored yet is
-  /// stored, unless the method is known to only read it.
+  /// stored, unless the method is known to only read it. A migration waits for a change, so that the
+  /// previous release can still read the state. A random one cannot, because its values were seen.
   func storesUnchangedState(_ request: ChangeRequest) -> Bool {
     request.deletes || origin == .chance
-      || origin == .code && (!request.isReadOnly || request.hasEffects)
+      || origin == .code && !wasStored && (!request.isReadOnly || request.hasEffects)
   }
 
   /// Returns the change to `state`, and counts it as committed. A throw leaves everything as it was.
@@ -66,8 +70,13 @@ struct StateTracker {
       do {
         if !codec.isLossless { try check(state, codec, bytes, collections) }
         if collections.isEmpty { return try replace(with: bytes, request) }
+        if origin == .code, wasStored, !request.deletes,
+          isMigrationOnly(bytes, collections, codec.dropped)
+        {
+          return nil
+        }
         // A migration of other entries must not be the reason for a refusal.
-        if committed.hasStaleEntries, storesUnchangedState(request),
+        if committed.hasStaleEntries,
           let change = try? advance(
             to: bytes, collections, codec.dropped, request, migrates: true)
         {
@@ -83,6 +92,17 @@ struct StateTracker {
             + "leaves for them; spread them over several calls")
       }
     }
+  }
+
+  /// Whether a state still is what the migration has made of the stored one.
+  private func isMigrationOnly(
+    _ bytes: RawSpan, _ collections: [any ReferableCollection], _ dropped: Set<String>?
+  ) -> Bool {
+    var base = committed
+    base.isStale = false
+    // Without room, the first difference throws.
+    var writer = DeltaWriter(from: base, dropping: dropped, byteCountMax: 0, migrates: false)
+    return (try? writer.delta(to: bytes, collections).bytes == nil) ?? false
   }
 
   private func check<State: Codable>(

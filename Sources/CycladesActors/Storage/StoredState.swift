@@ -17,6 +17,21 @@ struct StoredState: Sendable {
   /// With the box that holds it in a collection.
   var entryByteCount: Int { 64 + byteCount }
 
+  /// A copy with only the first entries of each collection.
+  func truncated(toEntries count: Int) -> StoredState {
+    let trees = collections.map { tree in
+      var (result, next) = (SlotTree(), tree.firstSlot())
+      while let slot = next, result.count < count {
+        let entry = tree[slot]!.value(as: StoredState.self).truncated(toEntries: max(1, count / 4))
+        result[slot] = SlotTree.Box(entry)
+        result.storedByteCount += entry.entryByteCount
+        next = tree.firstSlot(from: slot + 1)
+      }
+      return result
+    }
+    return StoredState(bytes: bytes, collections: trees)
+  }
+
   /// The bytes, with the chosen collections in place of their references, as plain collections.
   func inlining(where isChosen: (Int) -> Bool) throws -> SmallBytes {
     try FastEncoder.lend { output in

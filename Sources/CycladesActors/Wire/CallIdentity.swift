@@ -16,11 +16,13 @@ struct CallIdentity: Sendable {
   var client: Client?
 
   private static let method = "#identified (idempotency keys and clients need a later Cyclades)"
+  /// By their codes, from 1. Release 0.4.0 takes each for the first.
+  private static let keptErrors: [KeptErrors] = [.all, .codable, .never]
   /// A shard has an entry for each slot up to the highest.
   static let slotsMax: UInt32 = 1 << 20
 
   func append(to output: inout Reply) {
-    output.append(UInt8(key == nil ? 0 : 1))
+    output.append(key.map { UInt8(Self.keptErrors.firstIndex(of: $0.keptErrors)! + 1) } ?? 0)
     key?.append(to: &output)
     guard let client else { return output.append(UInt8(0)) }
     output.append(UInt8(client.isRetry ? 2 : 1))
@@ -58,7 +60,10 @@ struct CallIdentity: Sendable {
 extension CallIdentity {
   init(from input: inout ByteReader) throws {
     self.init()
-    if try input.number(UInt8.self) != 0 { key = try CallKey(from: &input) }
+    if case let code = Int(try input.number(UInt8.self)), code != 0 {
+      key = try CallKey(from: &input)
+      key?.keptErrors = Self.keptErrors.dropFirst(code - 1).first ?? .all
+    }
     guard case let kind = try input.number(UInt8.self), kind != 0 else { return }
     let id = try CallID(from: &input)
     guard id.slot < Self.slotsMax, id.sequence > 0 else {

@@ -46,8 +46,10 @@ package struct AppReport: Codable, Sendable {
     }
     let actors = samples[groups.node]?.actors.map { own in
       AppStatus.Actors(
-        merging: shards.reduce(into: [:]) {
-          $0[$1.id] = sample(of: $1.id)?.actors?[$1.id] ?? own[$1.id]
+        merging: shards.map(\.id).reduce(into: [:]) { all, shard in
+          all[shard] = sample(of: shard)?.actors?[shard] ?? own[shard]
+          all[shard]?.releaseCheck = .worst(
+            of: samples.values.compactMap { $0.actors?[shard]?.releaseCheck })
         })
     }
     let appVersion = shards.compactMap(\.appVersion).min()
@@ -55,10 +57,13 @@ package struct AppReport: Codable, Sendable {
     let problems = survey.problems(figures: samples, waits: waits, time: view.time).map {
       AppStatus.Problem(severity: $0.severity.rawValue, text: $0.text)
     }
+    let all = problems + (actors?.problems ?? [])
     status = AppStatus(
       cluster: groups.cluster, node: groups.node, appVersion: appVersion, nodes: nodes,
       shards: shards,
-      waits: waits, problems: problems + (actors?.problems ?? []), actors: actors)
+      waits: waits,
+      problems: all.filter { $0.severity == "critical" } + all.filter { $0.severity != "critical" },
+      actors: actors)
   }
 }
 

@@ -19,6 +19,8 @@ extension AppStatus {
     public package(set) var setAsideCount = 0
     /// Up to ten of them, by shard and then oldest first.
     public package(set) var setAside: [SetAsideMessage] = []
+    /// `nil` in memory, and if the nodes run Cyclades 0.4.0 or earlier.
+    public package(set) var releaseCheck: ReleaseCheck?
 
     package static let rowsMax = 10
 
@@ -97,6 +99,7 @@ extension AppStatus.Actors {
     deepestMailboxes = Array(deepest.prefix(Self.rowsMax))
     oldestMailboxes = Array(oldest.prefix(Self.rowsMax))
     setAside = Array(parts.flatMap(\.setAside).prefix(Self.rowsMax))
+    releaseCheck = .init(merging: parts.compactMap(\.releaseCheck))
   }
 
   /// Drops the rows that a merge would drop, so that a node with many shards sends few.
@@ -107,6 +110,7 @@ extension AppStatus.Actors {
       shard.deepestMailboxes.removeAll { !all.deepestMailboxes.contains($0) }
       shard.oldestMailboxes.removeAll { !all.oldestMailboxes.contains($0) }
       shard.setAside.removeAll { !all.setAside.contains($0) }
+      shard.releaseCheck?.unreadable.removeAll { all.releaseCheck?.unreadable.contains($0) != true }
       return shard
     }
   }
@@ -122,6 +126,7 @@ extension AppStatus.Actors {
         "\(setAsideCount) \(setAsideCount == 1 ? "message is" : "messages are") set aside. Call "
           + "`retryMessage` or `discardMessage`.")
     }
-    return texts.map { AppStatus.Problem(severity: "warning", text: $0) }
+    return (releaseCheck?.problems ?? [])
+      + texts.map { AppStatus.Problem(severity: "warning", text: $0) }
   }
 }

@@ -60,6 +60,7 @@ extension Sharded {
       to: resolved.host(founders: agreed.founders),
       appVersion: configuration.appVersion ?? State.appVersion,
       acceptsChangedResults: configuration.acceptsChangedResults)
+    host.app?.holdVersion(configuration.holdsAppVersion)
     if let check = agreed.foundingCheck(host, names: configuration.peers) {
       host.isJoining = try await check.mustJoin(reactor: resolved.reactor, logger: logger)
     }

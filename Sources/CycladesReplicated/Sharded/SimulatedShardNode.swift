@@ -18,7 +18,8 @@ package final class SimulatedShardNode<State: ReplicatedState> {
   /// - Parameter onFailure: Called if the node has stopped by itself.
   package init(
     _ id: NodeID, _ initial: State, shards: Int, founders: [NodeID], in world: World,
-    directory: String, restoring restore: AppRestore? = nil, logger: Logger,
+    directory: String, restoring restore: AppRestore? = nil, appVersion: Int = State.appVersion,
+    holdsAppVersion: Bool = false, logger: Logger,
     onFailure: @escaping (ReplicationError) -> Void
   ) throws {
     var options = ReactorConfiguration()
@@ -42,7 +43,8 @@ package final class SimulatedShardNode<State: ReplicatedState> {
     }
     self.world = world
     do {
-      host = try settings.applied(to: host, appVersion: State.appVersion)
+      host = try settings.applied(to: host, appVersion: appVersion)
+      host.app?.holdVersion(holdsAppVersion)
       try restore?.seed(host)
       node = try ShardNode(
         initial, settings, host,
@@ -86,6 +88,11 @@ package final class SimulatedShardNode<State: ReplicatedState> {
     node.client.later { [node] in
       node.change(isAdding ? addition : .remove, of: id, timeout: .seconds(10)) { done($0 == nil) }
     }
+  }
+
+  /// Stops as in a deploy. Call `crash` afterwards, which ends the process.
+  package func stop(_ done: @escaping () -> Void) {
+    node.reactor.schedule(after: .zero) { [node] in node.stop(done) }
   }
 
   /// Kills the process or, with `isSilent`, its machine.

@@ -52,6 +52,7 @@ package struct AppSettings: Sendable {
   /// The node's hosts share these, because a peer keeps only the last announcement of any of them.
   let needsVersionEntry = NodeFlag()
   let isEncoding = NodeFlag()
+  let holdsVersion = NodeFlag()
   let requiresClusterVersion = NodeFlag()
   let hasData = NodeFlag()
   let isReplacement = NodeFlag()
@@ -62,6 +63,9 @@ package struct AppSettings: Sendable {
 
   /// `ReplicaHost.allRunCurrentRelease`, for any thread.
   package var allRunCurrentRelease: Bool { requiresClusterVersion.isSet }
+
+  /// Keeps the app version of the whole cluster from rising, or ends that. Any thread may call it.
+  package func holdVersion(_ isHeld: Bool) { holdsVersion.set(isHeld, by: HostShare(count: 1)) }
 
   package init(version: Int, groupCount: Int, acceptsChangedResults: Bool = false) {
     self.version = version

@@ -171,7 +171,7 @@ public struct HostConfiguration: Sendable {
   }
 
   /// The configured timing, extended by the transfer time of the largest command.
-  var effectiveTiming: Timing {
+  package var effectiveTiming: Timing {
     let largest = limits.expectedCommandBytesMax ?? limits.commandBytesMax
     let beyond = UInt64(max(0, largest - (16 << 20)))
     var timing = timing

@@ -21,6 +21,14 @@ extension Group {
     runEffects()
   }
 
+  func declineTransfers() { core.declinesTransfers = true }
+
+  /// Stops automatic transfers, and returns the target of one that is due.
+  func deferTransfers() -> NodeID? {
+    core.defersTransfers = true
+    return core.dueSuccessor
+  }
+
   /// Sets the preferred leader, which may be this node.
   func favour(_ node: NodeID?) { core.favourite = node }
 

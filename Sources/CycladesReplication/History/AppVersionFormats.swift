@@ -24,7 +24,7 @@ enum VersionEntry {
 /// nothing, and ignores it.
 ///
 /// ```
-///   u32 version  u8 flags (1: needs a version entry, 2: is encoding)  u32 marker
+///   u32 version  u8 flags (1: needs a version entry, 2: is encoding, 4: holds the version)  u32 marker
 /// ```
 struct AppAnnouncement: Equatable {
   var version: Int
@@ -33,6 +33,8 @@ struct AppAnnouncement: Equatable {
   var needsVersionEntry = false
   /// Whether the node is encoding a large state, for a snapshot or a digest.
   var isEncoding = false
+  /// Whether the release has yet to show that it reads the data, so that the version must not rise.
+  var holdsVersion = false
 
   /// "APPA".
   private static let marker: UInt32 = 0x4150_5041
@@ -41,7 +43,7 @@ struct AppAnnouncement: Equatable {
   var encoded: [UInt8] {
     var output = Reply()
     output.append(littleEndian: UInt32(version))
-    output.append(UInt8(needsVersionEntry ? 1 : 0) | (isEncoding ? 2 : 0))
+    output.append(UInt8(needsVersionEntry ? 1 : 0) | (isEncoding ? 2 : 0) | (holdsVersion ? 4 : 0))
     output.append(littleEndian: Self.marker)
     return output.bytes
   }
@@ -54,6 +56,8 @@ extension AppAnnouncement {
     guard let version = input.read(UInt32.self), let flags = input.read(UInt8.self),
       input.read(UInt32.self) == Self.marker
     else { return nil }
-    self.init(version: Int(version), needsVersionEntry: flags & 1 != 0, isEncoding: flags & 2 != 0)
+    self.init(
+      version: Int(version), needsVersionEntry: flags & 1 != 0, isEncoding: flags & 2 != 0,
+      holdsVersion: flags & 4 != 0)
   }
 }

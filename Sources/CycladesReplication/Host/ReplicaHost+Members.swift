@@ -27,29 +27,56 @@ extension ReplicaHost {
 
   /// Transfers the leadership of every group that this node leads, then calls `done`. Used before a
   /// shutdown, to avoid elections. Gives up on a group after one election timeout.
-  package func handOver(_ done: @escaping () -> Void) {
-    handOver(
-      held, until: now + configuration.effectiveTiming.electionTimeout, done)
+  package func handOver(_ done: @escaping () -> Void) { handOver(once: { _ in true }, done) }
+
+  /// Transfers each group when it `isReady`. The timeout starts when all are.
+  package func handOver(once isReady: @escaping (UInt32) -> Bool, _ done: @escaping () -> Void) {
+    handOver(held, until: now + configuration.effectiveTiming.electionTimeout, isReady, done)
   }
 
-  /// A group that comes back from another stopping node is not transferred again.
+  /// Once all groups are ready, one that comes back from another stopping node is not transferred again.
   private func handOver(
-    _ groups: [Int], until deadline: UInt64, _ done: @escaping () -> Void
+    _ groups: [Int], until deadline: UInt64, _ isReady: @escaping (UInt32) -> Bool,
+    _ done: @escaping () -> Void
   ) {
-    var left: [Int] = []
+    // A promise that is stored but never announced would depose the leader when this node returns.
+    var left = held.filter { member($0)?.core.role == .candidate }
+    var isWaiting = false
     for group in groups {
-      guard let replica = member(group), replica.leads,
-        let successor = replica.core.heirs.first(where: peerDirectory.canServeRequests)
-      else { continue }
+      guard let replica = member(group), replica.leads else { continue }
+      guard isReady(UInt32(group)) else {
+        isWaiting = true
+        continue
+      }
+      guard let successor = replica.core.heirs.first(where: peerDirectory.canServeRequests) else {
+        continue
+      }
       left.append(group)
       // Fails while a transfer is in progress, or while something else must finish first.
       try? transferLeadership(of: UInt32(group), to: successor)
     }
-    if left.isEmpty || isStopping || now >= deadline { return done() }
-    reactor.schedule(after: Self.handOverInterval) { [self] in
-      handOver(left, until: deadline, done)
+    if isStopping || !isWaiting && (left.isEmpty || now >= deadline) { return done() }
+    reactor.schedule(after: Self.handOverInterval) { [self, left, isWaiting] in
+      if isWaiting { return handOver(once: isReady, done) }
+      handOver(left, until: deadline, isReady, done)
     }
   }
+
+  /// Keeps the groups below `count` from returning to their preferred leaders by themselves, and
+  /// lists the transfers that are due. Call it periodically, because it affects only present replicas.
+  package func deferTransfers(below count: Int) -> [(group: UInt32, successor: NodeID)] {
+    held.compactMap { group in
+      guard group < count, let successor = member(group)?.deferTransfers() else { return nil }
+      return (UInt32(group), successor)
+    }
+  }
+
+  package func isTransferring(_ group: UInt32) -> Bool {
+    member(Int(group))?.withCore { $0.isTransferring } == true
+  }
+
+  /// Ignores further transfers to this node, which is about to stop.
+  package func declineTransfers() { for group in held { member(group)?.declineTransfers() } }
 
   /// How often to check the progress of the transfers.
   private static let handOverInterval = Duration.milliseconds(2)

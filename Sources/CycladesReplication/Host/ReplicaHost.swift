@@ -630,7 +630,7 @@ extension ReplicaHost: ForwarderHost {
 
 extension ReplicaHost: SnapshotsHost {
   func replica(_ group: Int) -> Group? { member(group) }
-  func isReachable(_ peer: NodeID) -> Bool { peerDirectory.canServeRequests(peer) }
+  package func isReachable(_ peer: NodeID) -> Bool { peerDirectory.canServeRequests(peer) }
   func takeTurnToEncode(_ replica: Group) -> Bool { app?.encodings.takeTurn(replica) ?? true }
   func makeMachine(_ group: Int) -> any StateMachine { newMachine(UInt32(group)) }
 }

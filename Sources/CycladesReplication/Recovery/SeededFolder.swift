@@ -63,7 +63,7 @@ package final class SeededFolder: @unchecked Sendable {
     for name in try Files.names(in: path)
     where SharedFolder.hostCount([name]) != nil || SnapshotFormat.parse(name) != nil
       || LogSegment.number(name) != nil || LogSegment.spareNumber(name) != nil
-      || ["ballast", "initial-state", "results"].contains(name)
+      || ["ballast", "initial-state", "results", "releases"].contains(name)
     {
       try Files.removeTree("\(path)/\(name)")
     }

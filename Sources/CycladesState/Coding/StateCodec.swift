@@ -15,7 +15,7 @@ public struct StateCodec<Value>: Sendable {
   @usableFromInline let write: @Sendable (Value, inout FastEncoder) throws -> Void
   /// Set for a `FastCodable` type. It returns `nil` for bytes that only `read` understands.
   @usableFromInline var fastRead: (@Sendable (RawSpan) -> Value?)?
-  let read: @Sendable (RawSpan, TreeDecoder.Mode) throws -> Value
+  var read: @Sendable (RawSpan, TreeDecoder.Mode) throws -> Value
   package var dropped: Set<String>?
   /// Whether every value is known to survive encoding and decoding.
   package private(set) var isLossless = false

@@ -304,6 +304,9 @@ private final class Bank: @unchecked Sendable {
 
 private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   if bug == .concurrentKeyRunsTwice { return try RepeatedSales.simulate(seed: seed, bug: bug) }
+  if bug == .keyHasOneName || bug == .restartIsRefused {
+    return try RolloutSimulation.simulate(seed: seed, bug: bug)
+  }
   var options = ActorOptions()
   options.shards = 3
   options.plantedBug = bug
@@ -344,6 +347,27 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
     }
   }
 
+  @Test("a rollout with rollbacks repeats no request, refuses no node, and raises the app version")
+  func rollouts() {
+    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+      do { try RolloutSimulation.simulate(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
+  @Test("deploys, joins and leaves repeat no method and fail no call")
+  func drains() {
+    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+      do { try DrainSimulation.simulate(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
+  @Test func withoutADrainMethodsRepeat() {
+    let error = #expect(throws: ActorSimulation.Failure.self) {
+      try DrainSimulation.simulate(seed: 1, drainTimeout: .zero)
+    }
+    #expect(error?.cause.contains(" ran at ") == true)
+  }
+
   /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 may take
   /// a quarter of an hour, and prints the seed to put here.
   private static let knownSeeds: [ActorBug: UInt64] = [
@@ -359,7 +383,7 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
       do { try simulate(seed: seed, bug: bug) } catch { return error }
       return nil
     }.first { _ in true }
-    #expect("\(found as Any)".contains("Violation"))
+    #expect("\(found as Any)".contains(bug == .restartIsRefused ? "refuses to start" : "Violation"))
     print("\(bug): \(found as Any)")
   }
 }

@@ -11,6 +11,8 @@ import Logging
 final class Rebalancer {
   private let client: GroupClient
   private let tracker: MapTracker
+  /// The mover does not retain it.
+  private let transfers: DrainedTransfers
   private let mover: ShardMover
   private var isSurveying = false
 
@@ -21,11 +23,13 @@ final class Rebalancer {
   private static let idleInterval = Duration.milliseconds(200)
   private static let stepInterval = Duration.milliseconds(40)
 
-  init(_ client: GroupClient, _ tracker: MapTracker, logger: Logger) {
+  init(_ client: GroupClient, _ tracker: MapTracker, _ transfers: DrainedTransfers, logger: Logger)
+  {
     self.client = client
     self.tracker = tracker
+    self.transfers = transfers
     mover = ShardMover(
-      client.host, node: client.host.configuration.node, movesMax: Self.movesMax, logger: logger,
+      transfers, node: client.host.configuration.node, movesMax: Self.movesMax, logger: logger,
       level: .debug)
   }
 

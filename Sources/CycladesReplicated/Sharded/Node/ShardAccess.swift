@@ -13,6 +13,8 @@ package protocol ShardAccess<State>: AnyObject {
   var observer: (any ShardObserver)? { get set }
   /// This node and the peers that it is connected to.
   var reachableNodes: [NodeID] { get }
+  /// The lowest app version that the releases of the nodes declare; `nil` while one is unreachable.
+  var lowestDeclaredVersion: Int? { get }
 
   /// The node to try. Without a replica here it may be any member.
   func leader(of shard: UInt32) -> NodeID?
@@ -28,6 +30,10 @@ package protocol ShardAccess<State>: AnyObject {
   func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion)
   /// Completes when this node's replica may be read linearizably.
   func confirmRead(of shard: UInt32, _ completion: @escaping Completion)
+  /// Whether this node is transferring the leadership of a shard.
+  func isTransferring(shard: UInt32) -> Bool
+  /// Keeps the app version of the whole cluster from rising, or ends that.
+  func holdAppVersion(_ isHeld: Bool)
   /// Sends bytes to an observer on any reactor of another node, at most once.
   func send(_ message: [UInt8], to node: NodeID)
 }
@@ -37,4 +43,16 @@ package protocol ShardObserver: AnyObject {
   /// Called inside `apply`.
   func eventsChanged(in shard: UInt32)
   func received(_ message: RawSpan, from node: NodeID)
+}
+
+/// An observer whose work in progress a planned handover lets finish.
+package protocol ShardDrainer: ShardObserver {
+  var drainTimeout: Duration { get }
+
+  /// While a shard drains, no new work starts in it.
+  func setDraining(_ isDraining: Bool, shard: UInt32)
+  /// Whether all work that has started in a shard has committed.
+  func isDrained(shard: UInt32) -> Bool
+  /// Returns a test of whether any of the calls made so far still waits for another node.
+  func pendingCalls() -> () -> Bool
 }

@@ -18,7 +18,10 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   let client: GroupClient
   let reader: ShardReader<State>
   let tracker: MapTracker
-  weak var observer: (any ShardObserver)?
+  weak var observer: (any ShardObserver)? {
+    didSet { transfers.drainer = observer as? any ShardDrainer }
+  }
+  private let transfers: DrainedTransfers
   private let peers: PeerKeeper
   /// By shard, what tasks know of its replica here, and the leadership last told to them.
   private let replicas: [ReplicaEvents]
@@ -73,6 +76,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     node = configuration.node
     self.replicas = replicas
     published = Array(repeating: (nil, nil), count: replicas.count)
+    transfers = DrainedTransfers(host, shardCount: settings.shards)
     calls = PendingCalls(host)
     client = GroupClient(host, settings, siblings: siblings)
     reader = ShardReader(client)
@@ -99,7 +103,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     host.delegate = self
     client.siblings?.open(client, tracker)
     client.later(tick)
-    client.later(Rebalancer(client, tracker, logger: logger).run)
+    client.later(Rebalancer(client, tracker, transfers, logger: logger).run)
   }
 
   private func tick() {
@@ -110,6 +114,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     for (change, isCancelled) in changes where isCancelled() { change.abandon("it was cancelled") }
     changes.removeAll(where: \.change.isFinished)
     tracker.tick()
+    transfers.tick()
     peers.tick(joining: changes.compactMap(\.change.joiningNode))
     reader.retryStalledReads()
     for shard in (0..<UInt32(replicas.count)) where host.configuration.share.has(shard) {
@@ -141,9 +146,10 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   /// Transfers this node's leaderships, stops it, and calls `done`. Further calls do nothing.
   func stop(_ done: @escaping () -> Void) {
     if exchange(&isStopping, with: true) { return }
-    host.handOver { [self] in
+    transfers.stop { [self] in
       abandonChanges()
       guard let siblings = client.siblings else { return host.stop(done) }
+      host.declineTransfers()
       siblings.handedOver { [host] in host.stop(done) }
     }
   }
@@ -210,6 +216,15 @@ extension ShardNode: ShardAccess {
   func term(of shard: UInt32) -> UInt64? { host.ballot(leading: shard).map { UInt64($0.round) } }
   func allRunCurrentRelease(shard: UInt32) -> Bool { host.allRunCurrentRelease }
   var reachableNodes: [NodeID] { host.reachableNodes.sorted() }
+
+  var lowestDeclaredVersion: Int? {
+    let versions = tracker.map.nodes.map { host.declaredAppVersion(of: NodeID($0.id)) }
+    return versions.contains(nil) ? nil : versions.compactMap(\.self).min()
+  }
+
+  func isTransferring(shard: UInt32) -> Bool { host.isTransferring(shard) }
+
+  func holdAppVersion(_ isHeld: Bool) { host.configuration.app?.holdVersion(isHeld) }
 
   func machine(of shard: UInt32) -> TypedMachine<State>? {
     host.appMachine(of: shard) as? TypedMachine<State>

@@ -47,11 +47,12 @@ final class AppUpgrader {
     // A release that is ahead would leave the audits again at once.
     let isRestartDue =
       apps.contains(where: \.needsVersionEntry) && apps.allSatisfy { $0.version == lowest }
+    let mayRise = !apps.contains(where: \.holdsVersion)
     let due = led.filter { replica in
       guard let version = replica.app?.appVersion, now >= retryAt[replica.index] ?? 0 else {
         return false
       }
-      return version < lowest || version == lowest && isRestartDue
+      return version < lowest && mayRise || version == lowest && isRestartDue
     }
     // Those that have waited longest go first, so that none starves.
     let round = due.sorted { retryAt[$0.index] ?? 0 < retryAt[$1.index] ?? 0 }

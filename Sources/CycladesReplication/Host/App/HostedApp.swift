@@ -26,7 +26,8 @@ final class HostedApp {
     gate = ReleaseGate(settings, isFolderNew: isFolderNew, host: host)
     upgrader = AppUpgrader(settings, gate: gate, host: host)
     encodings = EncodingScheduler(host)
-    announcement = AppAnnouncement(version: settings.version)
+    announcement = AppAnnouncement(
+      version: settings.version, holdsVersion: settings.holdsVersion.isSet)
     fence = LostNodeFence(settings, isFolderNew: isFolderNew, host: host)
     history = try AppHistory(
       settings, machine: host.makeMachine(0), folder: host.folder, isFolderNew: isFolderNew,
@@ -58,7 +59,7 @@ final class HostedApp {
     settings.isEncoding.set(encodings.isBusy, by: host.configuration.share)
     let current = AppAnnouncement(
       version: settings.version, needsVersionEntry: settings.needsVersionEntry.isSet,
-      isEncoding: settings.isEncoding.isSet)
+      isEncoding: settings.isEncoding.isSet, holdsVersion: settings.holdsVersion.isSet)
     guard current != announcement else { return }
     announcement = current
     for peer in host.peerDirectory.ids { host.resendHello(to: peer) }

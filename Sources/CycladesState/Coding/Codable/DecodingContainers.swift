@@ -48,15 +48,20 @@ struct RecordDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
   }
 
   func decodeNil(forKey key: Key) throws -> Bool { try field(key).decodeNil() }
-  func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 { try field(key).decode(type) }
-
-  func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 {
-    try field(key).decode(type)
-  }
+  func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 { try value(type, key) }
+  func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 { try value(type, key) }
 
   @inline(__always)
   func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
-    try coder.value.decode(type, at: field(key).node)
+    try value(type, key)
+  }
+
+  @inline(__always)
+  private func value<Value: Decodable>(_ type: Value.Type, _ key: Key) throws -> Value {
+    guard let child = coder.value.tree.field(key.stringValue, of: node) else {
+      return try coder.value.missing(type, key, in: node)
+    }
+    return try coder.value.decode(type, at: child)
   }
 
   func nestedContainer<Nested: CodingKey>(

@@ -35,6 +35,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     /// Whether the value is only compared, so that it accounts for nothing.
     var isTrial = false
     var resolver: (any ReferenceResolver)?
+    var defaults: FieldDefaults?
   }
 
   /// `Options` in one word. Copying them for each small value would cost as much as decoding a field.
@@ -159,6 +160,8 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     }
     let depth = try enter(node)
     defer { callDepth.value = depth }
+    let entered = options.defaults.flatMap { $0.enter(type, at: node) ? $0 : nil }
+    defer { entered?.leave() }
     if tree.nodes[node].isCollapsed { return enlarged(try large(type, node)) }
     let value = try initialize(type, node, depth: depth)
     return options.spareCapacity == nil ? value : enlarged(value)
@@ -192,7 +195,9 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     try unread.account(for: value, at: node) {
       // Ignores unread fields, which would decode each nested value twice again.
       let own = mode.value
-      mode.value = .custom(Options(dropped: nil, isTrial: true, resolver: options.resolver))
+      mode.value = .custom(
+        Options(dropped: nil, isTrial: true, resolver: options.resolver, defaults: options.defaults)
+      )
       defer { mode.value = own }
       return try? Value(from: NodeDecoder(coder: reference, node: node)) as? any Encodable
     }
@@ -209,6 +214,17 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   private func converts() -> Bool {
     if conversions.value == .off { conversions.value = .wanted }
     return conversions.value == .on
+  }
+
+  /// The default of a field that a record lacks. Throws if it has none.
+  @inline(never)
+  func missing<Value: Decodable>(_ type: Value.Type, _ key: some CodingKey, in record: Int) throws
+    -> Value
+  {
+    guard let bytes = options.defaults?.bytes(of: key.stringValue, in: record, of: tree) else {
+      throw DecodingError.keyNotFound(key, context(record, "the field is missing"))
+    }
+    return try Self.pool.lend { try $0.value.decode(type, from: bytes.rawSpan, .knownFields) }
   }
 
   /// A `nil` that stands for a superclass that was not encoded.

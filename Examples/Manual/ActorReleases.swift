@@ -1,0 +1,65 @@
+import CycladesActorTesting
+import CycladesActors
+import Foundation
+
+distributed actor Contact: DurableActor {
+  typealias ActorSystem = ActorCluster
+  struct OldState: Codable { var name: String }
+  struct State: Codable { var givenName = "", familyName = "" }
+
+  static let stateCodec = StateCodec<State>.codable().migrating(from: OldState.self) { old in
+    let words = old.name.split(separator: " ", maxSplits: 1).map(String.init)
+    return State(givenName: words.first ?? "", familyName: words.dropFirst().first ?? "")
+  }
+  var state = State()
+
+  distributed func greeting() -> String { "Dear \(state.givenName)" }
+}
+
+func checkContacts(options: ActorOptions) async throws {
+  try await ActorCluster.checkRelease(
+    actors: [Contact.self], options: options, against: "/backups/monday")
+}
+
+distributed actor OldContact: DurableActor {
+  typealias ActorSystem = ActorCluster
+  static let typeName = "Contact"
+  var state = Contact.OldState(name: "")
+
+  distributed func rename(_ name: String) { state.name = name }
+}
+
+func simulateRollout(seed: UInt64) throws {
+  try ActorSimulation.run(from: .init([OldContact.self]), to: .init([Contact.self]), seed: seed) {
+    simulation in
+    while simulation.now < .seconds(10) {
+      let cluster = simulation.cluster
+      if !simulation.runsNewRelease(cluster) {
+        try? await cluster.actor(OldContact.self, "a").rename("First Last")
+      }
+      await simulation.sleep(for: .milliseconds(100))
+    }
+    await simulation.endFaults()  // completes the rollout
+    print(try await simulation.cluster.actor(Contact.self, "a").greeting())
+  }
+}
+
+protocol Mailer: Sendable { func send(to address: String) async throws }
+
+distributed actor Reminder: DurableActor {
+  typealias ActorSystem = ActorCluster
+  static let concurrentMethodsMax = 20
+  var state: Date?
+
+  distributed func remind() async throws {
+    try await actorSystem.dependency((any Mailer).self).send(to: key)
+    state = actorSystem.now
+  }
+}
+
+func startReminders(with mailer: any Mailer) async throws -> InMemoryActors {
+  var options = ActorOptions()
+  options.dependencies[(any Mailer).self] = mailer
+  let memory = try await InMemoryActors([Reminder.self], options: options)
+  return memory
+}

@@ -1,0 +1,100 @@
+import CycladesOperations
+public import CycladesReplicated
+import CycladesState
+
+extension ActorCluster {
+  /// Checks that a release reads every type, state and timer of a backup, for example in an app's CI. It
+  /// starts no node, and runs no method.
+  ///
+  /// - Parameters:
+  ///   - actors: As for `start`.
+  ///   - options: As for `start`.
+  ///   - backup: The folder of a backup.
+  /// - Throws: `incompatibleVersion` with the number of problems and the first ten, or the error of a
+  ///   backup that is damaged or of a later app version.
+  public static func checkRelease(
+    actors: [any DurableActor.Type], options: ActorOptions = ActorOptions(), against backup: String
+  ) async throws(ReplicationError) {
+    let types = try ActorTypes(actors, options)
+    try await types.checkMethods()
+    let reader = ReleaseReader(types, options)
+    var (count, messages, seenTypes) = (0, [String](), Set<String>())
+    func note(_ problem: ReleaseProblem?) {
+      guard let problem else { return }
+      count += 1
+      if messages.count < AppStatus.Actors.rowsMax { messages.append(problem.message) }
+    }
+    do {
+      let opened = try await SystemBackupRuntime().offload { try AppBackup(path: backup) }
+      try opened.check(isOfActors: true, appVersion: options.appVersion)
+      for shard in opened.shards {
+        try Task.checkCancellation()
+        let (states, timers) = try await SystemBackupRuntime().offload {
+          try opened.statesAndTimers(of: shard)
+        }
+        for (actor, state) in states {
+          if seenTypes.insert(actor.type).inserted { note(reader.problem(withType: actor.type)) }
+          note(await reader.problem(with: state, of: actor))
+        }
+        for (name, message) in timers { note(await reader.problem(withTimer: name, message)) }
+      }
+    } catch {
+      throw ReplicationError(notDone: "the release was not checked", because: error)
+    }
+    if count == 0 { return }
+    throw ReplicationError(
+      .incompatibleVersion,
+      "this release has \(count) \(count == 1 ? "problem" : "problems") with \(backup):"
+        + messages.map { "\n- " + $0 }.joined())
+  }
+
+  /// Deletes the stored actors of a type in ``ActorOptions/retiredTypes``, with their timers and messages.
+  ///
+  /// - Returns: The number of actors.
+  @discardableResult public func deleteActors(ofRetiredType name: String) async throws -> Int {
+    guard options.retiredTypes.contains(name) else {
+      throw ReplicationError(
+        .notDone, "\(name.debugDescription) is not in `retiredTypes` (not done)")
+    }
+    let concurrency = 256
+    return try await withThrowingTaskGroup(of: Void.self) { deletions in
+      var count = 0
+      for try await key in ActorKeys(cluster: self, type: name) {
+        if count >= concurrency { try await deletions.next() }
+        count += 1
+        deletions.addTask {
+          _ = try await self.call(ActorAddress(type: name, key: key), .deletionWithMessages, nil)
+        }
+      }
+      try await deletions.waitForAll()
+      return count
+    }
+  }
+
+  /// The check of a release at a node's start, for a simulation.
+  package func admitRelease(in directory: String) async throws(ReplicationError) {
+    try await releaseCheck?.admit(in: directory)
+  }
+
+  /// One round of the background check, for a simulation.
+  package func scanDueReplicas() async { await releaseCheck?.scanDueReplicas {} }
+}
+
+extension AppBackup {
+  fileprivate func statesAndTimers(of shard: Int) throws -> (
+    [(ActorAddress, StoredState)], [(String, Envelope)]
+  ) {
+    var (states, timers) = ([(ActorAddress, StoredState)](), [(String, Envelope)]())
+    try readActors(of: shard) { (type, key, state: StoredState) in
+      states.append((ActorAddress(type: type, key: key), state))
+    } record: { record in
+      switch record {
+      case .timer(let message, _), .waiting(let message, _, _):
+        guard let name = message.timer else { return }
+        timers.append((name, Envelope(actor: message.actor, invocation: message.invocation)))
+      default: break
+      }
+    }
+    return (states, timers)
+  }
+}

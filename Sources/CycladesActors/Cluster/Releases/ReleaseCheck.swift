@@ -1,0 +1,180 @@
+import CycladesOperations
+import CycladesReplicated
+import CycladesState
+import CycladesTransport
+import Logging
+
+/// Checks that a node's release reads the actors of its replicas: a sample before the node serves, and all
+/// of them in the background. Until all are readable, it keeps the app version from rising.
+final class ReleaseCheck: Sendable {
+  private struct Replica: Sendable {
+    let shard: UInt32
+    /// Changes when a snapshot replaces the state.
+    let machine: ObjectIdentifier
+    let appVersion: Int
+  }
+
+  private struct Result {
+    let machine: ObjectIdentifier
+    let findings: AppStatus.ReleaseCheck
+    /// The lowest app version of the nodes since the scan began. An earlier release may have written more.
+    var declaredVersion: Int
+    /// The earliest time for another scan because of a problem.
+    let repeatsAt: Instant
+    /// Whether an activation has failed since.
+    var isOutdated = false
+  }
+
+  private let reader: ReleaseReader
+  private let runtimes: [RuntimeHandle]
+  private let logger: Logger
+  private let results = Lock<[UInt32: Result]>([:])
+
+  private static let sampleBytesMax = 8 << 20
+  private static let interval = Duration.milliseconds(200)
+  /// A scan pauses for this multiple of the time that a page has taken.
+  private static let pauseFactor = 3
+  private static let repeatDelayMin = Duration.seconds(1)
+
+  init(_ types: ActorTypes, _ options: ActorOptions, _ runtimes: [RuntimeHandle], logger: Logger) {
+    reader = ReleaseReader(types, options)
+    self.runtimes = runtimes
+    self.logger = logger
+  }
+
+  private var options: ActorOptions { reader.options }
+
+  private func scan(of shard: UInt32) -> ReplicaScan {
+    ReplicaScan(shard: shard, runtime: runtimes[Int(shard) % runtimes.count], reader: reader)
+  }
+
+  private func replicas() async -> [Replica] {
+    var all: [Replica] = []
+    for (index, runtime) in runtimes.enumerated() {
+      let shards = stride(from: index, to: options.shards, by: runtimes.count).map(UInt32.init)
+      all +=
+        await runtime.call { runtime in
+          shards.compactMap { shard in
+            runtime.access.machine(of: shard).map {
+              Replica(shard: shard, machine: ObjectIdentifier($0), appVersion: $0.appVersion)
+            }
+          }
+        } ?? []
+    }
+    return all
+  }
+
+  // MARK: At the start
+
+  /// Throws if the release is new to the folder and cannot read a sample. Otherwise it records the release.
+  ///
+  /// One that has run here may start again whatever a later one has stored, so that it can be rolled back.
+  func admit(in directory: String) async throws(ReplicationError) {
+    let record = ReleaseRecord(in: directory, reader.types, options)
+    let hasRun = options.plantedBug == .restartIsRefused ? false : record.hasRun
+    var byteCounts: [String: Int] = [:]
+    for replica in await replicas() where options.checksRelease {
+      // Without a record, only a higher version shows that this is not the app that ran here.
+      if hasRun ?? (options.appVersion <= replica.appVersion) { continue }
+      let problem = await scan(of: replica.shard).firstProblemInSample(
+        byteCounts: &byteCounts, bytesMax: Self.sampleBytesMax)
+      guard let problem else { continue }
+      throw ReplicationError(
+        .incompatibleVersion,
+        "this release cannot take over \(directory): \(problem.message) (not done: the data is intact)"
+      )
+    }
+    do { try record.add() } catch {
+      // A full disk must not keep existing data from being served.
+      logger.warning("cannot record the release", metadata: ["error": "\(error)"])
+    }
+  }
+
+  // MARK: In the background
+
+  /// Scans until the task is cancelled.
+  func run() async {
+    repeat {
+      var start = ContinuousClock.now
+      await scanDueReplicas {
+        try? await Task.sleep(for: (.now - start) * Self.pauseFactor)
+        start = .now
+      }
+    } while (try? await Task.sleep(for: Self.interval)) != nil
+  }
+
+  /// Scans the replicas that need it, and then decides whether the app version may rise.
+  nonisolated(nonsending) func scanDueReplicas(pause: nonisolated(nonsending) () async -> Void)
+    async
+  {
+    let replicas = await replicas()
+    guard
+      let (declared, now) = await runtimes[0].call({
+        ($0.access.lowestDeclaredVersion, $0.reactor.now)
+      })
+    else { return }
+    let held = Set(replicas.map(\.shard))
+    results.withLock { results in
+      results = results.filter { held.contains($0.key) }
+      for (shard, result) in results {
+        results[shard]?.declaredVersion = min(result.declaredVersion, declared ?? .max)
+      }
+    }
+    for replica in replicas where isDue(replica, declaredVersion: declared ?? 0, at: now) {
+      await scan(replica, declaredVersion: declared ?? 0, pause: pause)
+    }
+    if Task.isCancelled { return }
+    let behind = replicas.filter { $0.appVersion < options.appVersion }
+    let mayRise = results.withLock { results in
+      results.values.allSatisfy { $0.findings.isClean && !$0.isOutdated }
+        && behind.allSatisfy { results[$0.shard]?.declaredVersion ?? 0 > $0.appVersion }
+    }
+    let isHeld = options.checksRelease && !behind.isEmpty && !mayRise
+    runtimes[0].post { $0.access.holdAppVersion(isHeld) }
+  }
+
+  private func isDue(_ replica: Replica, declaredVersion: Int, at now: Instant) -> Bool {
+    guard let result = results.withLock({ $0[replica.shard] }), result.machine == replica.machine
+    else {
+      return true
+    }
+    return declaredVersion > max(replica.appVersion, result.declaredVersion)
+      || (result.isOutdated || !result.findings.isClean) && now >= result.repeatsAt
+  }
+
+  private nonisolated(nonsending) func scan(
+    _ replica: Replica, declaredVersion: Int, pause: nonisolated(nonsending) () async -> Void
+  ) async {
+    let scan = scan(of: replica.shard)
+    guard let start = await scan.runtime.call({ $0.reactor.now }) else { return }
+    var findings = AppStatus.ReleaseCheck()
+    var first: ReleaseProblem?
+    await scan.forEachProblem(pause: pause) {
+      findings.add($0)
+      first = first ?? $0
+    }
+    guard !Task.isCancelled, let end = await scan.runtime.call({ $0.reactor.now }) else { return }
+    // All shards may have problems, and together their scans should take little time.
+    let result = Result(
+      machine: replica.machine, findings: findings, declaredVersion: declaredVersion,
+      repeatsAt: end + max(Self.repeatDelayMin, (end - start) * (4 * options.shards)))
+    let wasClean = results.withLock { results in
+      defer { results[replica.shard] = result }
+      return results.values.allSatisfy(\.findings.isClean)
+    }
+    guard wasClean, let first else { return }
+    logger.error(
+      "this release cannot read all stored actors", metadata: ["first": "\(first.message)"])
+  }
+
+  /// Has a shard scanned again, because the state of one of its actors did not decode.
+  func recheck(shardOf actor: ActorAddress) {
+    results.withLock { $0[UInt32(actor.key.shard(among: options.shards))]?.isOutdated = true }
+  }
+
+  func findings(in shard: UInt32) -> AppStatus.ReleaseCheck {
+    var unchecked = AppStatus.ReleaseCheck()
+    unchecked.uncheckedShards = 1
+    return results.withLock { $0[shard]?.findings } ?? unchecked
+  }
+}

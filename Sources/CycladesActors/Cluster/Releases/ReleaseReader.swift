@@ -1,0 +1,85 @@
+import CycladesOperations
+import CycladesState
+
+/// Something stored that a release cannot read.
+enum ReleaseProblem: Sendable {
+  case unknownType(String)
+  case state(ActorAddress, reason: String)
+  case timer(String, Envelope, reason: String)
+
+  /// What is wrong, and the remedy.
+  var message: String {
+    switch self {
+    case .unknownType(let name):
+      "actors of the type \(name.debugDescription) are stored, but it is not in `actors`. List it, keep "
+        + "the `typeName` of a renamed type, or add it to `retiredTypes`"
+    case .state(let actor, let reason):
+      "the state of \(actor) does not decode: \(reason). Migrate it in `stateCodec`. To give a nested type's "
+        + "new field its default, conform that type to `HasDefaultValues`"
+    case .timer(let name, let message, let reason):
+      "the pending timer \(name.debugDescription) of \(message.actor) cannot call "
+        + "\(message.invocation.method) in this release: \(reason). Keep the method until its timers have "
+        + "fired, or set `checksTimers` to false"
+    }
+  }
+}
+
+extension AppStatus.ReleaseCheck {
+  mutating func add(_ problem: ReleaseProblem) {
+    func add(_ actor: ActorAddress, _ reason: String) {
+      unreadableCount += 1
+      guard unreadable.count < AppStatus.Actors.rowsMax else { return }
+      unreadable.append(
+        .init(type: actor.type, key: actor.key, reason: String(reason.prefix(1024))))
+    }
+    switch problem {
+    case .unknownType(let name): unknownTypes = Set(unknownTypes + [name]).sorted()
+    case .state(let actor, let reason): add(actor, reason)
+    case .timer(let name, let message, let reason):
+      add(
+        message.actor,
+        "its timer \(name.debugDescription) cannot call \(message.invocation.method): \(reason)")
+    }
+  }
+}
+
+/// Tries whether a release reads stored types, states and timers. It runs no method.
+struct ReleaseReader: Sendable {
+  let types: ActorTypes
+  let options: ActorOptions
+  private let offline: ActorCluster
+
+  init(_ types: ActorTypes, _ options: ActorOptions) {
+    self.types = types
+    self.options = options
+    offline = types.offline(options)
+  }
+
+  func problem(withType name: String) -> ReleaseProblem? {
+    types[name] == nil && !options.retiredTypes.contains(name) ? .unknownType(name) : nil
+  }
+
+  /// `nil` also for an unknown type.
+  nonisolated(nonsending) func problem(with state: StoredState, of actor: ActorAddress) async
+    -> ReleaseProblem?
+  {
+    do { try await types[actor.type]?.checkState(state, actor, offline) } catch {
+      return .state(actor, reason: "\(error)")
+    }
+    return nil
+  }
+
+  nonisolated(nonsending) func problem(withTimer name: String, _ message: Envelope) async
+    -> ReleaseProblem?
+  {
+    guard options.checksTimers, !options.retiredTypes.contains(message.actor.type) else {
+      return nil
+    }
+    guard let type = types[message.actor.type] else {
+      return .timer(name, message, reason: "its type is not in `actors`")
+    }
+    return await type.problem(with: message.invocation, in: offline).map {
+      .timer(name, message, reason: $0)
+    }
+  }
+}

@@ -1,0 +1,36 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesState
+
+/// The releases that have run on a data folder. The file `releases` has a hexadecimal fingerprint in each
+/// line, the newest last.
+struct ReleaseRecord {
+  private let directory: String
+  private let own: String
+  /// `nil` if the folder is new, restored, or of Cyclades 0.4.0 or earlier.
+  private let known: [String]?
+
+  private static let countMax = 256
+
+  init(in directory: String, _ types: ActorTypes, _ options: ActorOptions) {
+    self.directory = directory
+    // One program may have the types of several releases.
+    let parts = types.all.map { "\($0.name)=\($0.owner)" }.sorted() + options.retiredTypes.sorted()
+    let bytes = Array("\(options.appVersion) \(parts)".utf8)
+    own = String(
+      WireHeader.checksum(ofBody: bytes.rawSpan, cluster: programIdentity).low, radix: 16)
+    known = (try? Files.contents(of: directory + "/releases")).map {
+      String(decoding: $0, as: UTF8.self).split(whereSeparator: \.isNewline).map(String.init)
+    }
+  }
+
+  /// Whether this release has run here; `nil` if the folder does not tell.
+  var hasRun: Bool? { known?.contains(own) }
+
+  func add() throws(ReplicationError) {
+    if hasRun == true { return }
+    let lines = (known ?? []).suffix(Self.countMax - 1) + [own]
+    try Files.replace(
+      directory + "/releases", in: directory, with: Array(lines.map { $0 + "\n" }.joined().utf8))
+  }
+}
