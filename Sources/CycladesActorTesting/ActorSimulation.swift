@@ -174,7 +174,7 @@ public final class ActorSimulation: @unchecked Sendable {
 
   /// Waits in virtual time.
   public func sleep(for duration: Duration) async {
-    await withCheckedContinuation { caller in nodes.schedule(after: duration) { caller.resume() } }
+    await nodes.sleep(for: duration)
   }
 
   /// Ends the faults and completes a rollout. Returns when all nodes run and are connected again.

@@ -38,6 +38,16 @@ import Testing
     }
   }
 
+  /// Records that a release has run here. That stands in for a state that the sample has missed.
+  private func skipTheSample(of type: any DurableActor.Type) async throws {
+    let empty = try LoopbackNodes()
+    empty.options = nodes.options
+    await (try empty.start(1, founders: 1, [type])).stop()
+    try FileManager.default.removeItem(atPath: nodes.folder + "/1/releases")
+    try FileManager.default.copyItem(
+      atPath: empty.folder + "/1/releases", toPath: nodes.folder + "/1/releases")
+  }
+
   @Test func anUnreadableReleaseIsRefused() async throws {
     nodes.options.appVersion = 2
     let text = await refusal(of: CarelessShopper.self)
@@ -91,16 +101,8 @@ import Testing
     try await run(FirstShopper.self) { cluster in
       for key in 1..<10 { try await cluster.delete(FirstShopper.self, "\(key)") }
     }
-    // Stands in for a state that the sample has missed.
     nodes.options.appVersion = 2
-    nodes.options.checksRelease = false
-    let empty = try LoopbackNodes()
-    empty.options = nodes.options
-    await (try empty.start(1, founders: 1, [CarelessShopper.self])).stop()
-    try FileManager.default.removeItem(atPath: nodes.folder + "/1/releases")
-    try FileManager.default.copyItem(
-      atPath: empty.folder + "/1/releases", toPath: nodes.folder + "/1/releases")
-    nodes.options.checksRelease = true
+    try await skipTheSample(of: CarelessShopper.self)
     try await run(CarelessShopper.self) { cluster in
       try await waitUntil { try await cluster.status().actors?.releaseCheck?.unreadableCount == 1 }
       _ = try await cluster.actor(CarelessShopper.self, "other").count()
@@ -110,6 +112,36 @@ import Testing
         status.appVersion == 1 && status.problems.first?.text.contains("Shopper(\"0\")") == true)
       try await cluster.delete(CarelessShopper.self, "0")
       try await waitUntil { try await cluster.status().appVersion == 2 }
+    }
+  }
+
+  /// A copy of a running node's folder is what a crash leaves.
+  private func crashAfterTheOnlyWrite() async throws {
+    let (folder, copy) = (nodes.folder + "/1", nodes.folder + "/copy")
+    try await run(FirstShopper.self) { cluster in
+      for key in 0..<10 { try await cluster.delete(FirstShopper.self, "\(key)") }
+    }
+    try await run(FirstShopper.self) { cluster in
+      try await cluster.actor(FirstShopper.self, "last").add("tea")
+      try FileManager.default.copyItem(atPath: folder, toPath: copy)
+    }
+    try FileManager.default.removeItem(atPath: folder)
+    try FileManager.default.moveItem(atPath: copy, toPath: folder)
+    nodes.options.appVersion = 2
+  }
+
+  @Test func theStartSeesTheLastWriteBeforeACrash() async throws {
+    try await crashAfterTheOnlyWrite()
+    #expect(await refusal(of: CarelessShopper.self).contains("Shopper(\"last\")"))
+  }
+
+  @Test func theBackgroundCheckSeesTheLastWriteBeforeACrash() async throws {
+    try await crashAfterTheOnlyWrite()
+    try await skipTheSample(of: CarelessShopper.self)
+    try await run(CarelessShopper.self) { cluster in
+      try await waitUntil { try await cluster.status().actors?.releaseCheck?.unreadableCount == 1 }
+      let status = try await cluster.status()
+      #expect(status.appVersion == 1)
     }
   }
 

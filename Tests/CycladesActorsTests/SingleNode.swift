@@ -7,6 +7,8 @@ import Logging
 final class SingleNode {
   var options = ActorOptions()
   var commandBytesMax = 16 << 20
+  /// The background check decodes every state, which a test that counts must not see.
+  var awaitsReleaseCheck = false
   private let folder = NSTemporaryDirectory() + "cyclades-state-\(UUID())"
 
   init() {
@@ -23,7 +25,14 @@ final class SingleNode {
     configuration.logger.logLevel = .critical
     configuration.commandBytesMax = commandBytesMax
     let cluster = try await ActorCluster.start(configuration, actors: [type], options: options)
-    do { try await body(cluster.actor(type, "a")) } catch {
+    do {
+      if awaitsReleaseCheck {
+        try await waitUntil {
+          try await cluster.status().actors?.releaseCheck?.uncheckedShards == 0
+        }
+      }
+      try await body(cluster.actor(type, "a"))
+    } catch {
       await cluster.stop()
       throw error
     }

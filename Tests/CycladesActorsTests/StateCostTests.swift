@@ -162,6 +162,7 @@ distributed actor Aliaser: DurableActor {
     let node = SingleNode()
     try await node.run(DurableLog.self) { try await $0.add(0..<3000) }
     node.commandBytesMax = 1024
+    node.awaitsReleaseCheck = true
     try await node.run(DurableLog.self) { log throws in
       await expectFailure(.tooLarge) { try await log.add(0..<1000) }
       await expectFailure(.coding) { try await log.add(-1..<0) }

@@ -137,6 +137,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
             logger: configuration.logger))
       }
       check = ReleaseCheck(types, options, runtimes, logger: configuration.logger)
+      await check.awaitLastWrites(in: configuration.directory)
       try await check.admit(in: configuration.directory)
     } catch {
       await sharded.stop()

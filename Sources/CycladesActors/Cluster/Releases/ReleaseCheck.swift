@@ -25,12 +25,23 @@ final class ReleaseCheck: Sendable {
     var isOutdated = false
   }
 
+  /// A linearizable read before a scan. A replica may lag, and after a crash it has yet to apply the last
+  /// writes.
+  private struct Barrier {
+    var isPassed = false
+    /// The lowest app version of the nodes since the read began.
+    var declaredVersion: Int
+  }
+
   private let reader: ReleaseReader
   private let runtimes: [RuntimeHandle]
   private let logger: Logger
   private let results = Lock<[UInt32: Result]>([:])
+  private let barriers = Lock<[UInt32: Barrier]>([:])
 
   private static let sampleBytesMax = 8 << 20
+  /// A whole cluster may start one node at a time, so the first cannot wait for a quorum.
+  private static let startWaitMax = Duration.seconds(2)
   private static let interval = Duration.milliseconds(200)
   /// A scan pauses for this multiple of the time that a page has taken.
   private static let pauseFactor = 3
@@ -64,7 +75,37 @@ final class ReleaseCheck: Sendable {
     return all
   }
 
+  /// Begins a shard's barrier, unless it has one. A read that fails leaves none.
+  private func barrier(of shard: UInt32, declaredVersion: Int) -> Barrier {
+    let new = Barrier(declaredVersion: declaredVersion)
+    if let known = barriers.withLock({ $0[shard] }) { return known }
+    barriers.withLock { $0[shard] = new }
+    scan(of: shard).runtime.post { [barriers] runtime in
+      runtime.access.confirmRead(of: shard) { outcome in
+        let isPassed = (try? outcome.get()) != nil
+        barriers.withLock { if isPassed { $0[shard]?.isPassed = true } else { $0[shard] = nil } }
+      }
+    }
+    return new
+  }
+
   // MARK: At the start
+
+  /// Gives the replicas a moment to apply the last writes, if the release is new to a used folder.
+  func awaitLastWrites(in directory: String) async {
+    guard options.checksRelease, ReleaseRecord(in: directory, reader.types, options).hasRun == false
+    else { return }
+    let (shards, deadline) = (
+      await replicas().map(\.shard), ContinuousClock.now + Self.startWaitMax
+    )
+    while shards.count(where: { !barrier(of: $0, declaredVersion: 0).isPassed }) > 0,
+      .now < deadline
+    {
+      guard (try? await Task.sleep(for: .milliseconds(5))) != nil else { return }
+    }
+    // The background check begins its own, which know the nodes' versions.
+    barriers.withLock { $0 = $0.filter { !$0.value.isPassed } }
+  }
 
   /// Throws if the release is new to the folder and cannot read a sample. Otherwise it records the release.
   ///
@@ -120,14 +161,25 @@ final class ReleaseCheck: Sendable {
         results[shard]?.declaredVersion = min(result.declaredVersion, declared ?? .max)
       }
     }
+    barriers.withLock { barriers in
+      for (shard, barrier) in barriers {
+        barriers[shard]?.declaredVersion = min(barrier.declaredVersion, declared ?? .max)
+      }
+    }
     for replica in replicas where isDue(replica, declaredVersion: declared ?? 0, at: now) {
-      await scan(replica, declaredVersion: declared ?? 0, pause: pause)
+      let barrier = barrier(of: replica.shard, declaredVersion: declared ?? 0)
+      guard barrier.isPassed else { continue }
+      barriers.withLock { $0[replica.shard] = nil }
+      await scan(replica, declaredVersion: barrier.declaredVersion, pause: pause)
     }
     if Task.isCancelled { return }
     let behind = replicas.filter { $0.appVersion < options.appVersion }
     let mayRise = results.withLock { results in
       results.values.allSatisfy { $0.findings.isClean && !$0.isOutdated }
-        && behind.allSatisfy { results[$0.shard]?.declaredVersion ?? 0 > $0.appVersion }
+        && behind.allSatisfy {
+          results[$0.shard]?.machine == $0.machine
+            && results[$0.shard]?.declaredVersion ?? 0 > $0.appVersion
+        }
     }
     let isHeld = options.checksRelease && !behind.isEmpty && !mayRise
     runtimes[0].post { $0.access.holdAppVersion(isHeld) }

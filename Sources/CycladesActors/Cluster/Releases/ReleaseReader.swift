@@ -14,12 +14,21 @@ enum ReleaseProblem: Sendable {
       "actors of the type \(name.debugDescription) are stored, but it is not in `actors`. List it, keep "
         + "the `typeName` of a renamed type, or add it to `retiredTypes`"
     case .state(let actor, let reason):
-      "the state of \(actor) does not decode: \(reason). Migrate it in `stateCodec`. To give a nested type's "
-        + "new field its default, conform that type to `HasDefaultValues`"
+      "the state of \(actor) does not decode: \(reason). \(Self.remedy(for: reason))"
     case .timer(let name, let message, let reason):
       "the pending timer \(name.debugDescription) of \(message.actor) cannot call "
         + "\(message.invocation.method) in this release: \(reason). Keep the method until its timers have "
         + "fired, or set `checksTimers` to false"
+    }
+  }
+
+  private static func remedy(for reason: String) -> String {
+    if reason.contains("it is missing") {
+      "Or conform its type to `HasDefaultValues`, or migrate the state in `stateCodec`"
+    } else if reason.contains("would be lost") {
+      "If it was renamed, keep its old name in `CodingKeys`. If a later release wrote it, deploy that again"
+    } else {
+      "Migrate it in `stateCodec`"
     }
   }
 }
