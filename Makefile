@@ -75,8 +75,8 @@ allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := actors allocations app-backups app-chart applications backup bugs chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent deploys differential elasticity engines \
-  examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macos macros network nodes operating \
-  packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak tables \
+  examples fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros network nodes operating \
+  packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak swift-jobs tables \
   test-bench test-runner test-tooling tutorial upgrade-test vectors zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
 NAME := $(firstword $(ARGS))
@@ -463,10 +463,17 @@ sanitize-tables: build parquet ## Run SEEDS random jobs on tables, with their C 
 	Tests/Sanitizers/columns.sh .build/release env $(TABLE_TESTS) test_random_tables typed_tables
 
 .PHONY: tables
-tables: build parquet ## Test SEEDS random tables in all formats, and Parquet against pyarrow, DuckDB and Spark.
+tables: build parquet built-examples ## Test SEEDS random tables in all formats, also in typed jobs, and Parquet against pyarrow, DuckDB and Spark.
 	@.ci/setup engines "$(TOOLS)/engines"
-	CYCLADES=.build/release/cyclades $(TABLE_TESTS) parquet_files stored_types test_random_tables typed_tables \
-	  $(if $(PARQUET_TESTING),parquet_testing)
+	CYCLADES=.build/release/cyclades CYCLADES_PARQUET=$(abspath .build/release/parquet) \
+	  ROW_SHAPES=$(EXAMPLES)/RowShapes $(TABLE_TESTS) other_programs parquet_files row_shapes stored_types \
+	  test_random_tables typed_tables $(if $(PARQUET_TESTING),parquet_testing)
+
+.PHONY: last-release
+last-release: build parquet built-$(API_BASELINE) ## Run SEEDS random jobs on tables with the last release and with this build, and compare them.
+	@.ci/setup engines "$(TOOLS)/engines"
+	Tests/Upgrade/build_parquet.sh $(API_BASELINE) "$(TOOLS)/arrow/bin/python3"
+	CYCLADES=.build/release/cyclades RELEASE=.build/releases/$(API_BASELINE)/cyclades $(TABLE_TESTS) last_release
 
 .PHONY: engines
 engines: build parquet ## Run jobs on real Slurm, Spark, Kubernetes and S3 servers, in namespaces; needs root.
@@ -627,12 +634,12 @@ built-nio: setup
 
 # The programs of each part of `make bench`. With ARGS="--only PART", only those are built.
 PARTS := latency:store-latency ring:bench-ring transport:bench-transport paxos:paxos-raw paxos:paxos-replica \
-  ladder:ladder propose:ladder actors:ladder state:large-state backup:actor-backup client:store-client typed:mapreduce-jobs
+  ladder:ladder propose:ladder actors:ladder state:large-state backup:actor-backup client:store-client typed:table-jobs
 WANTED := $(if $(filter --only%,$(ARGS)),$(filter $(addsuffix :%,$(subst =, ,$(ARGS))),$(PARTS)),$(PARTS))
 PROGRAMS := $(sort $(foreach part,$(WANTED),$(lastword $(subst :, ,$(part)))))
 
 .PHONY: built-benchmarks
-built-benchmarks: setup $(if $(filter ladder mapreduce-jobs,$(PROGRAMS)),built-macro)
+built-benchmarks: setup $(if $(filter ladder table-jobs,$(PROGRAMS)),built-macro)
 	@$(call optimised,benchmarks macro,$(PROGRAMS))
 
 .PHONY: built-allocations
@@ -651,11 +658,11 @@ built-ladder: setup $(LADDER_MACRO:%=built-%)
 	@$(call optimised,benchmarks $(LADDER_MACRO),ladder)
 
 .PHONY: bench
-ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover network paxos propose ring transport mapreduce tables),)
+ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover network paxos propose ring transport mapreduce tables swift-jobs),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks $(if $(filter bench-transport,$(PROGRAMS)),built-nio) bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, network, paxos, propose, ring, transport, mapreduce or tables.
+bench: build parquet built-benchmarks $(if $(filter bench-transport,$(PROGRAMS)),built-nio) bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, network, paxos, propose, ring, transport, mapreduce, tables or swift-jobs.
 	@.ci/setup etcd postgresql duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif
@@ -663,7 +670,7 @@ endif
 RUNGS := language-% core-% replica% sharded-% actor-% hot-% cart-%
 
 .PHONY: profile
-profile: $(if $(filter $(RUNGS),$(NAME)),built-ladder,build) ## Draw a flame graph of a load on the store or of a rung; ARGS=zadd, actor-write or --help.
+profile: $(if $(filter $(RUNGS),$(NAME)),built-ladder,$(if $(filter job-%,$(NAME)),built-swift-jobs,build)) ## Draw a flame graph of a load on the store, a rung or a job; ARGS=zadd, actor-write, job-sum or --help.
 	@.ci/setup redis profiler
 	@$(BENCH_PYTHON) python3 Benchmarks/suite/flame.py $(ARGS)
 
@@ -748,10 +755,23 @@ bench-tables: build parquet ## Measure sixteen jobs on Parquet and CSV beside Du
 	@.ci/setup duckdb "$(TOOLS)/bench"
 	@$(BENCH_PYTHON) "$(TOOLS)/bench/bin/python3" Benchmarks/suite/tables_part.py $(ARGS)
 
+.PHONY: built-swift-jobs
+built-swift-jobs: build parquet built-macro
+	@.ci/setup duckdb "$(TOOLS)/bench"
+	@$(call optimised,benchmarks macro,table-jobs)
+
+.PHONY: bench-swift-jobs
+bench-swift-jobs: built-swift-jobs ## Measure jobs in Swift beside the built-in ones, DuckDB and Polars; ARGS=--help.
+	@$(BENCH_PYTHON) "$(TOOLS)/bench/bin/python3" Benchmarks/suite/swift_jobs_part.py $(ARGS)
+
+.PHONY: swift-jobs
+swift-jobs: built-swift-jobs ## Check the results of the benchmark's Swift jobs, their allocations, and their memory at ten times the rows.
+	$(BENCH_PYTHON) "$(TOOLS)/bench/bin/python3" Tests/Allocations/typed_jobs.py .build/release
+
 .PHONY: bench-mapreduce
-bench-mapreduce: built-checks built-macro ## Measure MapReduce beside DuckDB, Polars, Spark, GNU sort and C; ARGS="--only sort --json".
+bench-mapreduce: built-checks ## Measure MapReduce beside DuckDB, Polars, Spark, GNU sort and C; ARGS="--only sort --json".
 	@.ci/setup bench_mapreduce "$(TOOLS)/bench"
-	@$(call optimised,benchmarks macro,mapreduce-jobs)
+	@$(call optimised,benchmarks,mapreduce-jobs)
 	Benchmarks/bench-mapreduce/run.py --tools "$(TOOLS)" \
 	  --jobs .build/release/mapreduce-jobs --cyclades .build/release/cyclades $(ARGS)
 

@@ -294,8 +294,8 @@ let package = Package(
     library(
       "CycladesJobs",
       [
-        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesStore", "CycladesStatus", "CycladesClient", "CycladesMapReduce", "CycladesSupport",
+        "CycladesRing", "CycladesTransport", "CycladesReplication",
+        "CycladesStore", "CycladesStatus", "CycladesClient", "CycladesMapReduce",
         logging,
       ]),
     library(
@@ -332,7 +332,7 @@ let package = Package(
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesOperations",
         "CycladesStore",
         "CycladesServer", "CycladesMapReduce", "CycladesSimulator",
-        "CycladesJobs", "CycladesStatus", "CycladesSupport", "CycladesTools", "CycladesMonitor",
+        "CycladesStatus", "CycladesSupport", "CycladesTools", "CycladesMonitor",
         logging, arguments,
       ],
       swiftSettings: swiftSettings),
@@ -389,7 +389,7 @@ let package = Package(
       "CycladesCommand",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesStore", "CycladesServer", "CycladesSupport", "CycladesTools", "CycladesJobs",
+        "CycladesStore", "CycladesServer", "CycladesSupport", "CycladesTools", "CycladesMapReduce",
         "CycladesStatus", "CycladesState", logging, arguments,
       ]),
   ],
@@ -433,6 +433,7 @@ if extras.contains("examples") {
     program(
       "Examples/Tour",
       ["CycladesRing", "CycladesTransport", "CycladesActors", "CycladesMapReduce", logging]),
+    program("Tests/RowShapes", ["CycladesMapReduce"]),
     module("Examples/Bank/State", ["CycladesState"]),
     module("Examples/Manual", all + ["BankState", "CycladesActorTesting"]),
     program("Examples/Bank/InMemory", ["BankState", "CycladesState"]),
@@ -465,7 +466,7 @@ if extras.contains("benchmarks") {
       macro),
     program("Benchmarks/large-state", ["CycladesReplicated", logging]),
     program(
-      "Benchmarks/mapreduce-jobs", ["CycladesMapReduce", "FastCodableMacro", logging],
+      "Benchmarks/mapreduce-jobs", ["CycladesMapReduce", logging],
       [.enableExperimentalFeature("Lifetimes")]),
     program("Benchmarks/paxos-raw"),
     program(
@@ -473,6 +474,7 @@ if extras.contains("benchmarks") {
       core + ["CountAllocations", "CycladesPaxos", "CycladesStore", logging]),
     program("Benchmarks/store-client", ["CycladesClient"]),
     program("Benchmarks/store-latency"),
+    program("Benchmarks/table-jobs", ["CycladesMapReduce", "FastCodableMacro"]),
     program("Benchmarks/transport-cyclades", ["CountAllocations", "CycladesTransport", logging]),
     program("Benchmarks/transport-load", ["CCycladesXXHash"]),
     program("Benchmarks/transport-raw", ["CCycladesLiburing"]),
@@ -505,7 +507,7 @@ if extras.contains("slow-tests") {
     slow(
       "Command",
       [
-        arguments, "CycladesCommand", "CycladesJobs", "CycladesPaxos", "CycladesReplication",
+        arguments, "CycladesCommand", "CycladesMapReduce", "CycladesPaxos", "CycladesReplication",
         "CycladesServer", "CycladesStore", "CycladesSupport", "CycladesTools", "CycladesTransport",
         logging,
       ]),

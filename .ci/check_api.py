@@ -23,8 +23,22 @@ from modules import BUILD, Modules, dependency_modules, run
 
 Node = dict[str, Any]
 
+_BEFORE_SECOND_ROW = (
+    "Self : Swift.SendableMetatype, Self.Key : Swift.Decodable, Self.Key : Swift.Encodable, Self.Key : "
+    "Swift.SendableMetatype, Self.Output : Swift.Decodable, Self.Output : Swift.Encodable, Self.Row : "
+    "Swift.Decodable, "
+)
+_AFTER_SECOND_ROW = (
+    "Self.Value : Swift.Decodable, Self.Value : Swift.Encodable, Self.Value : Swift.SendableMetatype"
+)
 # What the digester reports although programs still compile.
-COMPATIBLE: set[str] = set()
+COMPATIBLE: set[str] = {
+    # The associated type has a default.
+    (
+        f"Protocol TypedJob has generic signature change from <{_BEFORE_SECOND_ROW}{_AFTER_SECOND_ROW}> "
+        f"to <{_BEFORE_SECOND_ROW}Self.SecondRow : Swift.Decodable, {_AFTER_SECOND_ROW}>"
+    ),
+}
 
 
 def checkout(revision: str) -> Path:

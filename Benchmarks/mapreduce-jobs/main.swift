@@ -10,8 +10,7 @@ var jobs = JobRegistry.builtin
 jobs.register(LineItems<ByFlags>.self)
 jobs.register(LineItems<ByPart>.self)
 jobs.register(Stations.self)
-jobs.register(TypedFlags.self)
-jobs.register(TypedParts.self)
+
 let logger = Logger(label: "mapreduce-jobs")
 
 if try !MapReduceWorker.runIfAsked(jobs: jobs, logger: logger) {

@@ -17,6 +17,7 @@ import library_parts
 import report
 import scaling_part
 import store_parts
+import swift_jobs_part
 import swift_parts
 import tables
 import tables_part
@@ -52,12 +53,12 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
         "Two threads each, on 370 MB of English and TPC-H's lineitem; equal outputs.",
     ),
     "tables": (tables_part.measure, "Sixteen jobs on 3 million rows, from file to file with two threads; equal results."),
-    "typed": (swift_parts.typed_jobs, "A job with @FastCodable beside the built-in one, on TPC-H's lineitem as CSV."),
+    "typed": (swift_jobs_part.measure, "Jobs in Swift beside the built-in ones, DuckDB and Polars, with two threads."),
 }
 # Earlier names of parts.
 ALIASES = {"propose": "ladder", "actors": "ladder", "parquet": "tables"}
 # The parts that print a table for the manual.
-MARKDOWN = {ladder_part.PART: ladder_part.markdown, tables_part.PART: tables_part.markdown}
+MARKDOWN = {part.PART: part.markdown for part in (ladder_part, tables_part, swift_jobs_part)}
 
 
 def matching_rungs(pattern: str) -> list[str]:
@@ -155,7 +156,7 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            judged = (store_parts, scaling_part, swift_parts, ladder_part, tables_part, backup_part)
+            judged = (store_parts, scaling_part, swift_parts, swift_jobs_part, ladder_part, tables_part, backup_part)
             run.targets = [one for part in judged for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())

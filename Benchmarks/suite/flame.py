@@ -1,4 +1,4 @@
-"""Profiles the store under a load, a rung of the ladder, or any command, with perf, and draws a flame graph.
+"""Profiles the store under a load, a rung of the ladder, a Swift job, or any command, with perf, and draws a flame graph.
 
 Swift frames are green, C frames yellow and kernel frames orange.
 """
@@ -13,6 +13,7 @@ import shlex
 import subprocess
 from pathlib import Path
 
+import swift_jobs
 from command import positive, run_main
 from ladder_nodes import Nodes
 from loads import LOADS, warm_up
@@ -33,15 +34,19 @@ COLOURS = {
 }
 
 
+
+JOB_LOADS = {f"job-{name}": name for name in swift_jobs.JOBS}
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make profile ARGS=...", description=__doc__)
     parser.add_argument(
         "load",
         nargs="?",
-        choices=[*LOADS, *(name for name, rung in RUNGS.items() if not rung.is_peer)],
+        choices=[*LOADS, *(name for name, rung in RUNGS.items() if not rung.is_peer), *JOB_LOADS],
         default="set-pipelined",
         metavar="LOAD",
-        help="a load of the store, or a rung as the first argument: %(choices)s (%(default)s)",
+        help="a load of the store, or a rung or a job as the first argument: %(choices)s (%(default)s)",
     )
     parser.add_argument("--cluster", choices=CLUSTERS, default="one", help="one node, three, or three with 16 shards")
     parser.add_argument(
@@ -50,6 +55,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--run", type=shlex.split, metavar="PROGRAM", help="profile this command line instead of the store"
     )
+    parser.add_argument("--format", choices=swift_jobs.FORMATS, default="parquet", help="of a job (%(default)s)")
     parser.add_argument("--seconds", type=positive(float), default=10, help="(%(default)s)")
     parser.add_argument(
         "--output", type=Path, default=".build/profile", help="the folder for the results (%(default)s)"
@@ -84,6 +90,11 @@ def record_rung(options: argparse.Namespace, perf: list[object]) -> dict[int, st
 def record(options: argparse.Namespace, data: Path) -> dict[int, str]:
     """Returns the roles of the profiled processes."""
     perf = ["perf", "record", "--freq", 997, "-g", "--no-buildid-cache", "--output", data]
+    if options.load in JOB_LOADS:
+        tables, python = Path(".build/bench/tables"), Path(".build/tools/bench/bin/python3")
+        space = swift_jobs.Workspace(options.cyclades.resolve().parent, python, tables, options.output / "job", 10**7)
+        commands = space.commands(JOB_LOADS[options.load], options.format)
+        options.run = ["sh", "-c", " && ".join(map(shlex.join, commands))]
     if options.run:
         output_of(*perf, "--", *options.run, timeout=86_400)
         return {}

@@ -15,7 +15,7 @@ OWN_COLOURS = ("#0072b2", "#e69f00", "#009e73")
 PEER_COLOURS = ("#666666", "#999999", "#c4c4c4")
 OWN_NAMES = (
     *("Cyclades", "one node", "three replicas", "16 shards", "StoreClient", "on its reactor", "batches"),
-    *("TreeDictionary", "typed job"),
+    *("TreeDictionary", "Swift"),
 )
 
 STYLE = """

@@ -1,18 +1,13 @@
-"""What the Swift API costs: large states and typed jobs."""
+"""What the Swift API costs: large states and the client."""
 
 import contextlib
-import csv
-import json
-import shutil
 import tempfile
 import time
 from collections.abc import Iterator
-from decimal import Decimal
-from pathlib import Path
 
 from dialogue import Dialogue
-from figures import RATE, RATIO, SECONDS, Figure, Target
-from rounds import Setup, cpu_seconds, output_of, settle, summary
+from figures import RATE, RATIO, Figure, Target
+from rounds import Setup, cpu_seconds, settle, summary
 from servers import Failure, free_ports
 
 TABLES = {"tree": "TreeDictionary", "dictionary": "Dictionary"}
@@ -71,47 +66,6 @@ def large_states(setup: Setup) -> list[Figure]:
     ]
 
 
-def _totals(folder: Path, is_typed: bool) -> list[tuple[int, ...]]:
-    """The count, quantity and cents of each group."""
-    lines = [line for part in folder.glob("part-*") for line in part.read_text().splitlines()]
-    if is_typed:
-        values = (json.loads(line)["value"] for line in lines)
-        return sorted((value["count"], value["quantity"], value["cents"]) for value in values)
-    rows = (row[-3:] for row in csv.reader(lines) if row[-3].isdigit())
-    return sorted((int(count), int(quantity), int(Decimal(price) * 100)) for count, quantity, price in rows)
-
-
-def typed_jobs(setup: Setup) -> list[Figure]:
-    output_of(setup.tools / "bench/bin/tpchgen-cli", "csv", "--tables", "lineitem", "--output-dir", setup.scratch)
-    source, output, figures = setup.scratch / "lineitem.csv", setup.scratch / "groups", []
-    for name, columns in (("flags", "l_returnflag,l_linestatus"), ("parts", "l_partkey")):
-        commands: dict[str, list[object]] = {
-            "groupby": [
-                *(setup.cyclades, "mapreduce", "groupby", "--by", columns, "--input", source, "--output", output),
-                *("--count", "--sum", "l_quantity", "--sum", "l_extendedprice", "--threads", 2, "--no-sync"),
-            ],
-            "typed job": [setup.programs / "mapreduce-jobs", f"typed-{name}", 0, 4096, output, source],
-        }
-        seconds: dict[str, list[float]] = {system: [] for system in commands}
-        totals = {}
-        for _ in range(setup.rounds):
-            for system, command in commands.items():
-                started = time.monotonic()
-                output_of(*command)
-                seconds[system].append(time.monotonic() - started)
-                if system not in totals:
-                    totals[system] = _totals(output, is_typed=system != "groupby")
-                shutil.rmtree(output)
-        if not totals["groupby"] or totals["groupby"] != totals["typed job"]:
-            raise Failure(f"the typed job and groupby give different totals by {columns}")
-        workload = f"{len(totals['groupby']):,} groups"
-        figures += [summary("typed", workload, system, SECONDS, own) for system, own in seconds.items()]
-        ratios = [built_in / typed for built_in, typed in zip(*seconds.values(), strict=True)]
-        figures.append(summary("typed", workload, "typed job", RATIO, ratios))
-    source.unlink()
-    return figures
-
-
 def targets(figures: list[Figure]) -> list[Target]:
     """The targets of the Swift API, as far as their figures were measured."""
     values = {(f.part, f.workload, f.system, f.metric): f.value for f in figures}
@@ -125,9 +79,7 @@ def targets(figures: list[Figure]) -> list[Target]:
         growth = state(SNAPSHOT_CPU) / state(SNAPSHOT_CPU, SMALL)
         found.append(Target("TreeDictionary: CPU for ten times the entries", growth, 12, False))
     for (part, workload, system, metric), value in values.items():
-        if (part, metric) == ("typed", RATIO):
-            found.append(Target(f"typed job: {workload}", value, 0.5))
-        elif (part, metric) == ("client", RATIO) and system in ("on its reactor", "batches of 16"):
+        if (part, metric) == ("client", RATIO) and system in ("on its reactor", "batches of 16"):
             found.append(Target(f"StoreClient, {system}: {workload}", value, 0.9))
         elif (part, system, metric) == ("client", "baseline", RATE):
             ratio = values[part, workload, "StoreClient", RATE] / value

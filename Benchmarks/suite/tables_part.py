@@ -35,7 +35,7 @@ PEERS = {
 }
 DEFAULT_PEERS = ("duckdb", "polars")
 TITLES = {"parquet": "Parquet", "csv": "CSV"}
-LEAST_MEANS = {"parquet": 0.8, "csv": 1.8}
+LEAST_MEANS = {"parquet": 1, "csv": 1.8}
 
 
 def _seconds(runner: Runner, job: str, kind: str, system: Path | str) -> float:
@@ -98,7 +98,7 @@ def targets(figures: list[Figure]) -> list[Target]:
         if ratios := _values(figures, kind, PEERS[DEFAULT_PEERS[0]], RATIO).values():
             name = f"DuckDB's CPU time over ours on {TITLES[kind]}"
             found.append(Target(f"{name}: geometric mean", statistics.geometric_mean(ratios), bound))
-            found.append(Target(f"{name}: lowest job", min(ratios), 0.4))
+            found.append(Target(f"{name}: lowest job", min(ratios), 0.5))
     return found
 
 

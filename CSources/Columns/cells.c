@@ -199,6 +199,10 @@ void cyc_find_variants(cyc_batch *batch, cyc_cells cells) {
   FIND(is_padded(cell) || has_byte(cell, has_variants))
 }
 
+void cyc_find_combining(cyc_batch *batch, cyc_cells cells) {
+  FIND(cyc_cell_flags(cell.bytes, cell.length) & CYC_CELL_COMBINING)
+}
+
 void cyc_find_invalid(cyc_batch *batch, cyc_column column) {
   for (uint32_t row = 0; row < batch->count; row++) {
     if (!cyc_is_valid(&column, row)) continue;

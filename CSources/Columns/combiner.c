@@ -12,12 +12,13 @@ typedef struct segment {
 typedef struct __attribute__((packed, aligned(8), may_alias)) {
   union __attribute__((packed)) {
     wide value;
+    big_sum *sum; // with the scale SPILLED
     struct {
       uint8_t *at;
       segment *last;
     };
     struct {
-      uint8_t *best; // the first or last key so far
+      uint8_t *best; // the first or last key so far, or with SPILLED the text of an extreme
       uint32_t length, capacity;
     };
   };
@@ -25,6 +26,8 @@ typedef struct __attribute__((packed, aligned(8), may_alias)) {
 } accumulator;
 
 #define ONE_MORE (1 << 16)
+// The scale of an accumulator that has outgrown 128 bits. No number has it.
+#define SPILLED 0x8000
 
 struct cyc_combiner {
   cyc_aggregation plan;
@@ -76,9 +79,14 @@ INLINE accumulator *accumulator_of(uint64_t *entry, uint32_t measure) {
   return (accumulator *)(entry + 1) + measure;
 }
 
-INLINE number total_of(const accumulator *a) { return (number){a->value, (uint16_t)a->tally}; }
+INLINE bool is_spilled(const accumulator *a) { return (uint16_t)a->tally == SPILLED; }
 
-// A number that fits no accumulator goes to the reducer by itself.
+// Not for a spilled sum.
+INLINE number total_of(const accumulator *a) {
+  return is_spilled(a) ? (number){(uintptr_t)a->best, BIG} : (number){a->value, (uint16_t)a->tally};
+}
+
+// An infinity goes to the reducer by itself.
 static void emit_alone(
   cyc_combiner *c, cyc_batch *batch, uint32_t measure, uint32_t row, cyc_pairs *pairs) {
   number n = number_at(&c->plan.measures[measure].input.column, row);
@@ -92,15 +100,33 @@ static void emit_alone(
   emit(pairs, packed_at(cyc_pack(batch, c->plan.key, &row, 1), 0), contents(c->value));
 }
 
-APART bool fold_any(accumulator *a, cyc_function function, number n) {
-  if (n.scale == BIG) return false;
-  if (a->tally != 0 && function >= CYC_MIN) {
-    if (!is_better(function, n, total_of(a))) n = total_of(a);
-  } else if (a->tally != 0 && !try_arithmetic('+', total_of(a), n, &n)) {
-    return false;
+static void keep_text(cyc_combiner *c, accumulator *a, number n) {
+  const uint32_t bytes = (uint32_t)text_bound(n);
+  if (!is_spilled(a) || bytes > a->capacity) {
+    a->best = cyc_arena_take(c->segments, a->capacity = 2 * bytes);
   }
-  a->value = n.value;
-  a->tally = (a->tally / ONE_MORE + 1) * ONE_MORE + (uint64_t)n.scale;
+  cyc_number_write(n, (char *)a->best);
+}
+
+APART bool fold_any(cyc_combiner *c, accumulator *a, cyc_function function, number n) {
+  if (!is_finite_number(n)) return false;
+  number total = n;
+  if (function >= CYC_MIN) {
+    if (a->tally != 0 && !is_better(function, n, total_of(a))) {
+      a->tally += ONE_MORE;
+      return true;
+    }
+    if (n.scale == BIG || is_spilled(a)) {
+      keep_text(c, a, n);
+      total.scale = SPILLED;
+    }
+  } else if (a->tally == 0 ? n.scale == BIG : !try_arithmetic('+', total_of(a), n, &total)) {
+    if (!is_spilled(a)) a->sum = cyc_big_sum_add(NULL, total_of(a), c->segments);
+    a->sum = cyc_big_sum_add(a->sum, n, c->segments);
+    total.scale = SPILLED;
+  }
+  if (total.scale != SPILLED) a->value = total.value;
+  a->tally = (a->tally / ONE_MORE + 1) * ONE_MORE + (uint64_t)total.scale;
   return true;
 }
 
@@ -129,7 +155,7 @@ INLINE void fold_as(cyc_combiner *c, cyc_batch *batch, uint32_t measure, uint64_
     accumulator *a = accumulator_of(entries[i], measure);
     number n = {exact_at(&column, row), has_scales ? column.scales[row] : column.scale};
     if (LIKELY(fold_usual(a, function, n, has_scales))) continue;
-    if (!fold_any(a, function, number_at(&column, row))) emit_alone(c, batch, measure, row, pairs);
+    if (!fold_any(c, a, function, n)) emit_alone(c, batch, measure, row, pairs);
   }
 }
 
@@ -158,7 +184,7 @@ INLINE void fold(cyc_combiner *c, cyc_batch *batch, uint32_t measure, uint64_t *
     const uint32_t *rows = batch->selected, count = batch->selected_count, offset = 1 + 3 * measure;
     for (size_t i = 0; (i = sum_uniform(column, rows, i, count, entries, offset)) < count; i++) {
       accumulator *a = accumulator_of(entries[i], measure);
-      if (fold_any(a, CYC_SUM, number_at(column, rows[i]))) continue;
+      if (fold_any(c, a, CYC_SUM, number_at(column, rows[i]))) continue;
       emit_alone(c, batch, measure, rows[i], pairs);
     }
   } else if (column->scales) {
@@ -278,15 +304,27 @@ static void emit_values(
   cyc_selection_emit(&c->chunks, &c->key, pairs);
 }
 
+APART uint8_t *put_spilled(uint8_t *out, const accumulator *a, cyc_function function) {
+  char room[CYC_NUMBER_BYTES];
+  return put_number(out,
+    function >= CYC_MIN ? cyc_number_read((char *)a->best) : cyc_big_sum_total(a->sum, room));
+}
+
 static void emit_group(cyc_combiner *c, cyc_shuffle_record group, cyc_pairs *pairs) {
   uint64_t *entry = (uint64_t *)group.value;
-  uint8_t *out = put_varint(reserve(&c->queue.values, 32 * c->plan.measure_count), entry[0]);
+  size_t bytes = 0;
+  for (uint32_t m = 0; m < c->plan.measure_count; m++) {
+    bytes += is_spilled(accumulator_of(entry, m)) ? CYC_NUMBER_BYTES + 32 : 32;
+  }
+  uint8_t *out = put_varint(reserve(&c->queue.values, bytes), entry[0]);
   for (uint32_t m = 0; m < c->plan.measure_count; m++) {
     accumulator *a = accumulator_of(entry, m);
     out = put_varint(out, a->tally / ONE_MORE);
     if (a->tally == 0 && a->best == NULL) continue;
-    if (is_folded(c->plan.measures[m].function)) out = put_number(out, total_of(a));
-    else emit_values(c, group.key, m, a, pairs);
+    const cyc_function function = c->plan.measures[m].function;
+    if (!is_folded(function)) emit_values(c, group.key, m, a, pairs);
+    else if (is_spilled(a)) out = put_spilled(out, a, function);
+    else out = put_number(out, total_of(a));
   }
   enqueue(&c->queue, (cyc_shuffle_key){group.key, group.key_length}, out, pairs);
 }

@@ -147,6 +147,20 @@ number cyc_float_number(double value, bool is_single, char *room);
 number cyc_trimmed(number n, char *room);
 int cyc_decimal_places(number n);
 double cyc_number_float(number n, bool is_single);
+
+// Whether a number is neither infinite nor NaN.
+INLINE bool is_finite_number(number n) {
+  return n.scale != BIG || is_digit((uint8_t)big_text(n)[*big_text(n) == '-']);
+}
+
+// '+', '-' or '*' of finite numbers.
+number cyc_big_calculate(uint8_t operation, number a, number b, char *room);
+
+// An exact sum of finite numbers of any sizes. It begins as NULL, and may move within the arena.
+typedef struct big_sum big_sum;
+big_sum *cyc_big_sum_add(big_sum *sum, number n, cyc_arena *arena);
+number cyc_big_sum_total(const big_sum *sum, char *room);
+
 // Writes plain digits and a zero byte, and returns the address of that.
 char *cyc_number_write(number n, char *out);
 // The fewest digits that read back as a finite value. The scale may be negative.

@@ -69,7 +69,14 @@ void cyc_bytes_append(cyc_bytes *buffer, const void *bytes, size_t length) {
   buffer->length += length;
 }
 
+void cyc_bytes_reserve(cyc_bytes *buffer, size_t more) { reserve(buffer, more); }
+
 void cyc_bytes_free(cyc_bytes *buffer) {
   free(buffer->bytes);
   *buffer = (cyc_bytes){0};
+}
+
+intptr_t **cyc_task_counters(void) {
+  static _Thread_local intptr_t *counters;
+  return &counters;
 }

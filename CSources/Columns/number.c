@@ -75,6 +75,9 @@ int cyc_compare_by_keys(number a, number b) {
 number cyc_arithmetic(cyc_big_arithmetic big, uint8_t operation, number a, number b, char *room) {
   number result;
   if (operation != '/' && try_arithmetic(operation, a, b, &result)) return result;
+  if (operation != '/' && is_finite_number(a) && is_finite_number(b)) {
+    return cyc_big_calculate(operation, a, b, room);
+  }
   char x[CYC_NUMBER_BYTES], y[CYC_NUMBER_BYTES];
   cyc_number_write(a, x);
   cyc_number_write(b, y);

@@ -43,7 +43,9 @@ static char *print_date(wide value, cyc_type type, cyc_zone *zone, char *out) {
     date.offset = (int16_t)(cyc_zone_offset(zone, date.seconds) / 60);
     date.zone = CYC_ZONE_COLON;
   }
-  return out + cyc_date_write(date, (uint8_t *)out);
+  const uint32_t length = cyc_date_write(date, (uint8_t *)out);
+  // The last hours of 9999 are already the year 10000 in eastern zones.
+  return length == 0 && zone ? print_date(value, type, NULL, out) : out + length;
 }
 
 static char *print_binary(cyc_cell cell, char *out) {

@@ -8,9 +8,9 @@
 #include "types.cc"
 #include "writer.cc"
 
-extern "C" __attribute__((visibility("default"))) const cyc_parquet cyc_parquet_3;
+extern "C" __attribute__((visibility("default"))) const cyc_parquet cyc_parquet_4;
 
-const cyc_parquet cyc_parquet_3 = [] {
+const cyc_parquet cyc_parquet_4 = [] {
   cyc_parquet module = {};
   module.error = [] { return cyclades::last_error.c_str(); };
   cyclades::add_reader(module);

@@ -2,6 +2,7 @@
 #include <arrow/buffer.h>
 #include <arrow/io/interfaces.h>
 #include <arrow/memory_pool.h>
+#include <arrow/util/key_value_metadata.h>
 
 #include "decoder.h"
 
@@ -80,6 +81,12 @@ public:
   }
 
   const std::vector<int64_t> &group_rows() const { return row_counts; }
+
+  const char *metadata(const char *key) const {
+    const auto &pairs = file->metadata()->key_value_metadata();
+    const int index = pairs ? pairs->FindKey(key) : -1;
+    return index < 0 ? nullptr : pairs->value(index).c_str();
+  }
 
   cyc_parquet_range chunk(int group, int column) const {
     const Field &field = column_at(column).field;
@@ -257,6 +264,7 @@ void cyclades::add_reader(cyc_parquet &module) {
   };
   module.close = [](Handle *reader) { delete reader; };
   module.column = [](Handle *reader, int32_t index) { return reader->column(index); };
+  module.metadata = [](Handle *reader, const char *key) { return reader->metadata(key); };
   module.group_count = [](Handle *reader) { return int32_t(reader->group_rows().size()); };
   module.row_count = [](Handle *reader, int32_t group) { return reader->group_rows()[group]; };
   module.chunk = [](Handle *reader, int32_t group, int32_t column, cyc_parquet_range *range) {

@@ -1,6 +1,7 @@
 // Parquet's logical and physical types, to and from ours.
 #include "types.h"
 
+#include <arrow/util/key_value_metadata.h>
 #include <parquet/parquet_version.h>
 
 #include <sstream>
@@ -145,6 +146,14 @@ static Field read_node(const Node &node, SchemaWalk walk, bool is_element = fals
   return field;
 }
 
+// Spark stores only instants as INT96, and its local times as INT64.
+static void mark_instants(std::vector<Field> &fields) {
+  for (Field &field : fields) {
+    field.type.is_utc |= field.annotation == Field::int96;
+    mark_instants(field.children);
+  }
+}
+
 std::vector<Field> fields_of(const parquet::FileMetaData &file) {
   const GroupNode &root = *file.schema()->group_node();
   std::vector<Field> fields;
@@ -152,6 +161,10 @@ std::vector<Field> fields_of(const parquet::FileMetaData &file) {
     fields.push_back(read_node(*root.field(i), {leaves}));
   }
   read_arrow_schema(file, fields);
+  const auto &metadata = file.key_value_metadata();
+  if (metadata && metadata->Contains("org.apache.spark.sql.parquet.row.metadata")) {
+    mark_instants(fields);
+  }
   std::erase_if(fields, [](const Field &field) { return field.end_leaf == field.first_leaf; });
   return fields;
 }

@@ -1,4 +1,5 @@
 // One line of JSON Lines as cells. Numbers stay text, so that no digit is lost.
+#include <stddef.h>
 #include <string.h>
 
 #include "CCycladesRows.h"
@@ -123,6 +124,80 @@ int32_t cyc_json_members(const uint8_t *text, uint32_t length, cyc_cell *members
   int32_t count = token(&c, "{") ? object(&c, members, limit, 0) : -1;
   skip_blanks(&c);
   return count >= 0 && c.at == c.end ? count : -1 - (int32_t)(c.at - text);
+}
+
+bool cyc_json_is_value(const uint8_t *text, uint32_t length) {
+  cursor c = {text, text + length};
+  cyc_cell ignored;
+  const bool is_valid = value(&c, &ignored, 0);
+  skip_blanks(&c);
+  return is_valid && c.at == c.end;
+}
+
+#define ONES 0x0101010101010101ull
+
+// Like `value`, but refuses a string with an escape or a control character.
+static inline bool ordinary_value(cursor *c, cyc_cell *cell) {
+  skip_blanks(c);
+  const uint8_t *const start = c->at;
+  if (*start == '-' || (*start >= '0' && *start <= '9')) {
+    const bool is_valid = number(c);
+    *cell = (cyc_cell){start, (uint32_t)(c->at - start), CYC_CELL_JSON};
+    return is_valid;
+  }
+  if (*start != '"') return value(c, cell, 0) && !memchr(cell->bytes, '\r', cell->length);
+  // The line's end stops the search, and slack follows the text.
+  const uint8_t *at = start + 1;
+  uint64_t word, found, high = 0;
+  for (;; at += 8, high |= word) {
+    memcpy(&word, at, 8);
+    const uint64_t quotes = word ^ '"' * ONES, slashes = word ^ '\\' * ONES;
+    found = ((quotes - ONES) | (slashes - ONES) | (word - ' ' * ONES)) & ~word & 0x80 * ONES;
+    if (found != 0) break;
+  }
+  at += __builtin_ctzll(found) / 8;
+  high |= word & ((found ^ (found - 1)) >> 8);
+  *cell = (cyc_cell){start + 1, (uint32_t)(at - start - 1), 0};
+  if (high & 0x80 * ONES) cell->flags = cyc_cell_flags(cell->bytes, cell->length);
+  c->at = at + 1;
+  return *at == '"';
+}
+
+static inline bool is_key(const cursor *c, const cyc_json_key *key) {
+  if (c->end - c->at <= (ptrdiff_t)key->length || c->at[key->length] != '"') return false;
+  uint32_t at = 0;
+  while (at < key->length && c->at[at] == key->name[at]) at++;
+  return at == key->length;
+}
+
+static bool ordinary_object(const cyc_json_table *table, cursor c, cyc_cell *cells) {
+  for (uint32_t i = 0; i < table->width; i++) cells[i] = (cyc_cell){c.at, 0, CYC_CELL_JSON};
+  if (!take(&c, "{")) return false;
+  const cyc_json_key *key = table->keys, *const end = key + table->key_count;
+  do {
+    if (!token(&c, "\"")) return false;
+    while (key < end && !is_key(&c, key)) key++;
+    if (key == end) return false;
+    c.at += key->length + 1;
+    cyc_cell ignored, *cell = key->cell < 0 ? &ignored : &cells[key->cell];
+    if (!token(&c, ":") || !ordinary_value(&c, cell)) return false;
+    if (key++->cell >= 0 && cell->flags & (CYC_CELL_INVALID | CYC_CELL_COMBINING)) return false;
+  } while (token(&c, ","));
+  return take(&c, "}") && c.at == c.end;
+}
+
+uint32_t cyc_json_rows(const cyc_json_table *table, const uint8_t *text, uint32_t stop,
+  cyc_row_place *next, uint32_t limit, cyc_cell *cells, cyc_row_place *places) {
+  uint32_t count = 0;
+  for (; count < limit && next->start < stop; count++, cells += table->width) {
+    const uint8_t *start = text + next->start, *feed = memchr(start, '\n', stop - next->start);
+    if (feed == NULL || feed == start) break;
+    const uint8_t *end = feed - (feed[-1] == '\r');
+    if (!ordinary_object(table, (cursor){start, end}, cells)) break;
+    places[count] = (cyc_row_place){next->start, (uint32_t)(end - start), next->line++};
+    next->start = (uint32_t)(feed + 1 - text);
+  }
+  return count;
 }
 
 uint32_t cyc_json_unescape(cyc_cell cell, uint8_t *out) {

@@ -98,3 +98,8 @@ void cyc_shuffle_trim_heap(void) {
   malloc_trim(0);
 #endif
 }
+
+void cyc_shuffle_populate(void *bytes, size_t length) {
+  const uintptr_t page = 4096, start = ((uintptr_t)bytes + page - 1) / page * page;
+  if (length >= 8 * page) madvise((void *)start, length - page, MADV_POPULATE_WRITE);
+}

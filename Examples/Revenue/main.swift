@@ -1,4 +1,3 @@
-import CycladesJobs
 import CycladesMapReduce
 import FoundationEssentials
 
@@ -19,4 +18,4 @@ struct Revenue: TypedJob {
 
 var jobs = JobRegistry()
 jobs.register(Revenue.self)
-await MapReduceMain.run(jobs: jobs)
+await JobProgram.run(jobs: jobs)

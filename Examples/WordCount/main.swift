@@ -1,4 +1,3 @@
-import CycladesJobs
 import CycladesMapReduce
 
 struct Words: CombiningJob {
@@ -16,4 +15,4 @@ struct Words: CombiningJob {
 var jobs = JobRegistry()
 jobs.register(Words.self)
 // The arguments select the role: submit a job, be a worker, or be a node of a cluster.
-await MapReduceMain.run(jobs: jobs)
+await JobProgram.run(jobs: jobs)

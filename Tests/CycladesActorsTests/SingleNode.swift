@@ -1,6 +1,7 @@
 import CycladesActors
 import Foundation
 import Logging
+import Testing
 
 /// A data folder on which releases of an app run one after the other. Each leaves a snapshot.
 /// None is refused for what it cannot read.

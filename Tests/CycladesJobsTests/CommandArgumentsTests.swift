@@ -1,10 +1,10 @@
-import CycladesMapReduce
 import CycladesPaxos
 import CycladesReplication
 import Logging
 import Testing
 
 @testable import CycladesJobs
+@testable import CycladesMapReduce
 
 @Suite("The command line of a program of jobs", .timeLimit(.minutes(1)))
 struct CommandArgumentsTests {
@@ -47,8 +47,8 @@ struct CommandArgumentsTests {
     ])
   func nonsense(text: String, complaint: String) async throws {
     await #expect {
-      try await MapReduceMain.run(
-        text.split(separator: " ").map(String.init), jobs: .builtin,
+      try await JobProgram.run(
+        text.split(separator: " ").map(String.init), jobs: JobRegistry.builtin.withStores,
         logger: Logger(label: "tests") { _ in SwiftLogNoOpLogHandler() })
     } throws: {
       ($0 as? MapReduceError)?.code == .usage && "\($0)".contains(complaint)

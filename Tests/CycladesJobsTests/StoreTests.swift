@@ -1,5 +1,4 @@
 import CycladesClient
-import CycladesMapReduce
 import CycladesPaxos
 import CycladesServer
 import CycladesTransport
@@ -8,6 +7,7 @@ import Logging
 import Testing
 
 @testable import CycladesJobs
+@testable import CycladesMapReduce
 
 let quiet = Logger(label: "tests") { _ in SwiftLogNoOpLogHandler() }
 

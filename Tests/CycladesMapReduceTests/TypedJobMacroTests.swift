@@ -69,7 +69,7 @@
     func cells(text: String, expected: String) throws { #expect(try run(text).contains(expected)) }
 
     @Test(
-      "a line of JSON means what it does to JSONDecoder",
+      "a line of JSON means the same with the macro",
       arguments: [
         #""note":"""#, #""note":null"#, #""note":"NA""#, #""note":5"#, #""note":"e\u0301\n""#,
         #""share":-0.0"#,

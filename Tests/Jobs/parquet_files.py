@@ -4,6 +4,7 @@ import datetime
 import gzip
 import os
 import random
+import re
 import unittest
 from decimal import Decimal
 
@@ -86,10 +87,11 @@ class ParquetTest(JobTest):
         for job in JOBS:
             expected = self.job(f"{job} --input csv --output -")
             for name in ("arrow", "arrow2", "packed", "hive", "duck", "spark"):
-                self.assertTrue(
-                    self.job(f"{job} --input {name} --output -") == expected,
-                    f"{job} on {name}",
-                )
+                found = self.job(f"{job} --input {name} --output -")
+                if name == "spark":
+                    # Its timestamps are instants, which are printed with their zone.
+                    found = re.sub(r"(?<=\d)Z", "", found)
+                self.assertTrue(found == expected, f"{job} on {name}")
         for name in ("csv", "arrow"):
             self.job(
                 f"sort --by id:number --format parquet --partitions 3 --input {name} --output out-{name}"

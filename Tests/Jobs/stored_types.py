@@ -167,9 +167,11 @@ class StoredTypeTest(JobTest):
             "in",
             at=["2024-01-01T08:00:00Z", "2024-01-01T15:00:00Z", ""],
             n=["1", "5", "N/A"],
+            words=["1", "5", "many"],
         )
         self.assertEqual(self.rows("groupby --where 'at<2024-01-01 12:00'"), ["1"])
-        self.fails("groupby --where n>3 --input in --output -", "N/A", "--type")
+        self.assertEqual(self.rows("groupby --where n>3"), ["1"])
+        self.fails("groupby --where words>3 --input in --output -", "many")
 
     def test_a_common_type_loses_nothing(self):
         exact = [Decimal("12345678901234567.89"), Decimal("12345678901234567.88")]

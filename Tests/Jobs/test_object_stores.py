@@ -31,7 +31,11 @@ class Bucket(http.server.BaseHTTPRequestHandler):
         self.accepts_gzip = "gzip" in self.headers.get("accept-encoding", "")
         if "list-type" in query:
             entry = "<Contents><Key>{}</Key><Size>{}</Size><ETag>{}</ETag></Contents>"
-            found = [entry.format(k, len(v), zlib.crc32(v)) for k, v in objects.items() if k.startswith(query["prefix"])]
+            prefix, keys = query["prefix"], [key for key in objects if key.startswith(query["prefix"])]
+            deep = {key: key.find("/", len(prefix)) + 1 for key in keys if "delimiter" in query}
+            found = [entry.format(key, len(objects[key]), zlib.crc32(objects[key])) for key in keys if not deep.get(key)]
+            folders = sorted({key[:end] for key, end in deep.items() if end})
+            found += [f"<CommonPrefixes><Prefix>{folder}</Prefix></CommonPrefixes>" for folder in folders]
             self.reply(200, f"<List>{''.join(found)}</List>".encode())
         elif "uploads" in query:
             self.reply(200, b"<Upload><UploadId>1</UploadId></Upload>")

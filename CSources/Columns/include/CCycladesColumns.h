@@ -27,7 +27,7 @@ enum {
 // The most digits of a formula's result.
 #define CYC_FORMULA_DIGITS 2000
 
-// Arithmetic beyond 128 bits, on decimal text: '+', '-', '*', or '/' by a count.
+// Rare arithmetic, on decimal text: '+', '-' or '*' with an infinity, or '/' by a count.
 typedef void (*cyc_big_arithmetic)(uint8_t operation, const char *a, const char *b, char *out);
 
 typedef struct cyc_arena cyc_arena;
@@ -98,6 +98,7 @@ void cyc_find_words(cyc_batch *batch, cyc_cells cells, const uint64_t *filter); 
 void cyc_find_digits(cyc_batch *batch, cyc_cells cells, bool has_digit);
 void cyc_find_codes(cyc_batch *batch, cyc_cells cells);     // 007, +47 or 12E3
 void cyc_find_variants(cyc_batch *batch, cyc_cells cells);  // more than lower case and plain digits
+void cyc_find_combining(cyc_batch *batch, cyc_cells cells); // perhaps not in NFC
 void cyc_find_invalid(cyc_batch *batch, cyc_column column); // not UTF-8
 
 // Points cells at the values of a column of bytes.
@@ -196,7 +197,13 @@ typedef struct {
 } cyc_bytes;
 
 void cyc_bytes_append(cyc_bytes *buffer, const void *bytes, size_t length);
+// Makes room for so many more.
+void cyc_bytes_reserve(cyc_bytes *buffer, size_t more);
 void cyc_bytes_free(cyc_bytes *buffer);
+
+// Where this thread keeps the address of its running task's counters. Swift has no thread-local
+// variables.
+intptr_t **cyc_task_counters(void);
 
 // The packed rows of the next batch of output.
 typedef struct {

@@ -50,6 +50,18 @@ uint32_t cyc_reducer_add(
 void cyc_reducer_finish(cyc_reducer *reducer, bool even_if_empty, cyc_rows *rows);
 
 // ---------------------------------------------------------------------------------------------
+// Numbers distinct keys from 0, in the order in which they appear.
+
+typedef struct cyc_grouper cyc_grouper;
+
+cyc_grouper *cyc_grouper_create(void);
+void cyc_grouper_destroy(cyc_grouper *grouper);
+void cyc_grouper_reset(cyc_grouper *grouper);
+size_t cyc_grouper_bytes(const cyc_grouper *grouper);
+// The number of each selected row's key. NULL if memory is refused.
+const uint32_t *cyc_grouper_assign(cyc_grouper *grouper, cyc_batch *batch, cyc_fields key);
+
+// ---------------------------------------------------------------------------------------------
 // The first rows of each group in some order, in a bounded heap for each group.
 
 typedef struct cyc_top cyc_top;

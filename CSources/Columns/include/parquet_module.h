@@ -4,7 +4,7 @@
 #include "cyc_column.h"
 
 // The module's cyc_parquet. The number changes with every change of this interface.
-#define CYC_PARQUET_SYMBOL "cyc_parquet_3"
+#define CYC_PARQUET_SYMBOL "cyc_parquet_4"
 
 // Added to a nested column whose values are wanted as JSON, and not in the module's own encoding.
 #define CYC_PARQUET_JSON 0x40000000
@@ -53,6 +53,8 @@ typedef struct {
   void (*close)(cyc_parquet_reader *);
   // Null past the last column.
   const cyc_parquet_column *(*column)(cyc_parquet_reader *, int32_t index);
+  // A value of the footer's key-value metadata, or null.
+  const char *(*metadata)(cyc_parquet_reader *, const char *key);
   int32_t (*group_count)(cyc_parquet_reader *);
   int64_t (*row_count)(cyc_parquet_reader *, int32_t group);
   // Where a column of a row group is in the file, with all its leaves if it is nested.

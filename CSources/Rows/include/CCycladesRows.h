@@ -95,6 +95,24 @@ uint32_t cyc_csv_fields(
 // Validates a JSON object, and stores name and value of up to `limit` members in turn. Returns the
 // number of members, or -1 - the offset of the error. NaN is null, as Python writes it.
 int32_t cyc_json_members(const uint8_t *text, uint32_t length, cyc_cell *members, uint32_t limit);
+bool cyc_json_is_value(const uint8_t *text, uint32_t length);
+
+typedef struct {
+  const uint8_t *name; // as the text has it
+  uint32_t length;
+  int32_t cell; // or -1 if it is not read
+} cyc_json_key;
+
+typedef struct {
+  const cyc_json_key *keys;
+  uint32_t key_count, width;
+} cyc_json_table;
+
+// Like cyc_csv_rows, for objects that have some of these keys in their order, and no escapes in
+// their strings. The cell of an absent key is null, and points at its row.
+uint32_t cyc_json_rows(const cyc_json_table *table, const uint8_t *text, uint32_t stop,
+  cyc_row_place *next, uint32_t limit, cyc_cell *cells, cyc_row_place *places);
+
 // Like cyc_csv_unescape, for a string that cyc_json_members accepted.
 uint32_t cyc_json_unescape(cyc_cell cell, uint8_t *out);
 

@@ -37,6 +37,8 @@ typedef struct {
 // Reserves `reserve` bytes of addresses and populates nothing.
 int cyc_shuffle_region_open(cyc_shuffle_region *region, size_t reserve);
 void cyc_shuffle_region_close(cyc_shuffle_region *region);
+// Maps the pages of memory that is about to be written in one call, in place of a fault for each.
+void cyc_shuffle_populate(void *bytes, size_t length);
 // Populates the slow way; use `cyc_shuffle_region_ensure`.
 int cyc_shuffle_region_grow(cyc_shuffle_region *region, size_t bytes);
 

@@ -10,6 +10,9 @@ extension JobRegistry {
   public var withStores: JobRegistry {
     var jobs = self
     jobs.openStore = { try StoreParts($0) }
+    jobs.withStore = {
+      try await MapReduce.withStore($0, jobs: $1, logger: $2, cancellation: $3, $4)
+    }
     return jobs
   }
 }

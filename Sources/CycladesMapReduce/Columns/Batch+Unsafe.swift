@@ -66,7 +66,7 @@ import Glibc
 
   /// The live rows in which one of the columns is null.
   func rowsWithNull(in columns: [Column]) -> [Int] {
-    let nullable = columns.filter { unsafe $0.raw.validity != nil }
+    let nullable = columns.filter(\.mayHaveNulls)
     guard !nullable.isEmpty else { return [] }
     return (0..<count).filter { row in isLive(row) && nullable.contains { $0.isNull(row) } }
   }
@@ -82,6 +82,14 @@ import Glibc
   func nulls(_ type: StoredType) -> Column {
     var column = unsafe Column(cyc_nulls(raw, type.layout), type)
     unsafe column.raw.scale = Int32(type.scale)
+    return column
+  }
+
+  /// Nulls that `cyc_set_number` can replace.
+  func nullNumbers() -> Column {
+    var column = nullable(nulls(.number))
+    let scales = unsafe cyc_nulls(raw, CYC_EXACT).values
+    unsafe column.raw.scales = scales?.assumingMemoryBound(to: Int16.self)
     return column
   }
 

@@ -13,6 +13,8 @@ internal import CCycladesColumns
     self.type = type
   }
 
+  var mayHaveNulls: Bool { unsafe raw.validity != nil }
+
   func isNull(_ row: Int) -> Bool {
     guard let validity = unsafe raw.validity else { return false }
     return unsafe validity[row >> 3] >> UInt8(row & 7) & 1 == 0

@@ -27,9 +27,7 @@ struct Constant {
   /// The number, or the nearest value of a floating-point type.
   init(_ number: BigDecimal, as type: StoredType = .number) {
     self.init { batch in
-      var column = batch.nullable(batch.nulls(.number))
-      unsafe column.raw.scales = cyc_batch_allocate(batch.raw, 2).assumingMemoryBound(
-        to: Int16.self)
+      var column = batch.nullNumbers()
       unsafe cyc_set_number(batch.raw, &column.raw, 0, number.description)
       return batch.convert(column, to: type)
     }

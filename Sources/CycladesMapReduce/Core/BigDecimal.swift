@@ -183,3 +183,20 @@ struct BigDecimal: Comparable, CustomStringConvertible {
     return remainder * 2 < count ? result : result + Self(isNegative ? -1 : 1, scale: result.scale)
   }
 }
+
+extension BigDecimal {
+  /// Reads a time of day or a duration, `[-]HH:MM[:SS[.F]]`, as seconds.
+  init?(clock text: [UInt8]) {
+    let isNegative = text.first == .minus
+    let parts = text.dropFirst(isNegative ? 1 : 0)
+      .split(separator: UInt8(ascii: ":"), omittingEmptySubsequences: false)
+    guard (2...3).contains(parts.count) else { return nil }
+    self.init(0, scale: 0)
+    for (part, unit) in zip(parts, [3600, 60, 1] as [Int128]) {
+      guard part.allSatisfy({ $0.isDigit || $0 == .point && unit == 1 }),
+        let number = BigDecimal(Array(part)), unit == 3600 || number.double < 60
+      else { return nil }
+      self = self + number * BigDecimal(isNegative ? -unit : unit, scale: 0)
+    }
+  }
+}

@@ -10,6 +10,8 @@ public struct JobConfiguration: Sendable {
   /// files and archives are recognised by their content; they need the traits Compression and
   /// Archives.
   public var inputs: [String]
+  /// For a job with a ``TypedJob/SecondRow``, the index in ``inputs`` where that table begins.
+  public var secondTableStart: Int?
   /// The encoding of the input, by its name in iconv. The default, nil, detects it.
   public var encoding: String?
   /// How a job that reads tables reads them. Whatever is not set is detected.
@@ -90,6 +92,9 @@ public struct JobConfiguration: Sendable {
   var surveysTables = false
   /// See `TableRequest.checksDates`.
   var checksDates = false
+  /// Set for the rounds of a typed job.
+  var readsBinaryRows = false
+  var writesBinaryRows = false
 
   /// The faults to inject, for tests and demonstrations.
   public var faultInjections: [FaultInjection] {
@@ -119,7 +124,9 @@ public struct JobConfiguration: Sendable {
       let advice =
         scheme == "file"
         ? "give the path without it"
-        : "use local paths or s3://, or run the job inside Spark or Hadoop with 'pipe'"
+        : scheme.hasPrefix("redis")
+          ? "run the job with MapReduceMain or MapReduce.withStore of CycladesJobs"
+          : "use local paths or s3://, or run the job inside Spark or Hadoop with 'pipe'"
       try check(!path.hasPrefix("\(scheme)://"), "\(scheme):// is not supported; \(advice)")
     }
     try check(

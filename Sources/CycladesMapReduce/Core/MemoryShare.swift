@@ -18,6 +18,9 @@ struct MemoryShare: Hashable, Sendable {
   private static let parquetBytes = 32 << 20
 
   let byteCount: Int
+  /// The limit on the pages of one Parquet file. It follows the whole budget, so that the number of
+  /// threads never decides whether a file can be read.
+  let pageBytesMax: Int
 
   /// From this budget on a map task gives the same blocks, however much more there is: it flushes
   /// at `MapWork.flushLimit`, and blocks have their full size.
@@ -40,7 +43,10 @@ struct MemoryShare: Hashable, Sendable {
     max(1, budget / (usesParquet ? 2 * parquetBytes : 48 << 20))
   }
 
-  init(budget: Int, threads: Int) { byteCount = budget / max(1, threads) }
+  init(budget: Int, threads: Int) {
+    byteCount = budget / max(1, threads)
+    pageBytesMax = budget / 2
+  }
 
   var pairBytes: Int { byteCount / 8 * 3 }
   var blockBytes: Int { byteCount / 8 * 3 }

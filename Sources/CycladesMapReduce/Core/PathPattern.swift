@@ -7,10 +7,12 @@ enum PathPattern {
     path.contains { "*?[{".contains($0) }
   }
 
-  /// Whether input scanning skips a name, as Hadoop and Spark do. `_day=1` is a partition.
+  /// Whether input scanning skips a name, as Hadoop and Spark do. `_day=1` is a partition, but
+  /// `_tmp.day=1` is Hive's unfinished copy of one.
   static func isHidden(_ name: Substring, isFolder: @autoclosure () -> Bool) -> Bool {
     name.utf8.first == .point
-      || name.utf8.first == UInt8(ascii: "_") && !(name.contains("=") && isFolder())
+      || name.utf8.first == UInt8(ascii: "_")
+        && (name.hasPrefix("_tmp.") || !(name.contains("=") && isFolder()))
   }
 
   /// Whether a component of a file's path is hidden.

@@ -68,6 +68,9 @@ struct StoredType: Codable, Hashable, Sendable, CustomStringConvertible {
   }
 
   var isString: Bool { kind == .text || kind == .binary }
+  var isUUID: Bool { detail == "uuid" }
+  /// Whether it is written as HH:MM:SS.
+  var isClock: Bool { kind == .time || kind == .duration }
   var isInteger: Bool { kind == .integer || kind == .unsigned }
   var isWideDecimal: Bool { kind == .decimal && width > 38 }
   var isScalar: Bool { kind != .nested && kind != .unsupported }

@@ -28,7 +28,7 @@ internal import CCycladesShuffle
   private(set) var pairCount = 0
 
   /// Forgets the entries and keeps the memory.
-  func reset() {
+  @usableFromInline func reset() {
     unsafe cyc_shuffle_table_reset(raw)
     pairCount = 0
   }
@@ -47,6 +47,13 @@ internal import CCycladesShuffle
       return nil
     }
     return fresh
+  }
+
+  /// Calls `body` with the key that was the `index`th to be added.
+  @usableFromInline func withKey(ofEntry index: Int, _ body: (RawSpan) -> Void) {
+    let entry = unsafe cyc_shuffle_table_entry(raw, index)
+    unsafe body(
+      RawSpan(_unsafeStart: entry.key.unsafelyUnwrapped, byteCount: Int(entry.key_length)))
   }
 
   /// Orders the entries by partition, and by key when `sorted`.

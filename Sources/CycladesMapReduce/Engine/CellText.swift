@@ -85,7 +85,16 @@ struct MissingCells {
   let isDefault: Bool
 
   init(_ words: [String]) {
-    self.words = WordSet(words.map(\.trimmed))
+    // A stored float or decimal prints -999 with its own decimal places.
+    let spellings = words.flatMap { word -> [String] in
+      guard !word.contains(","), !Array(word.trimmed.utf8).rawSpan.isPadded,
+        let number = BigDecimal(Array(word.utf8))?.trimmed, number.scale < 18
+      else { return [] }
+      return (0...18 - number.scale).map {
+        (number + BigDecimal(0, scale: number.scale + $0)).description
+      }
+    }
+    self.words = WordSet(words.map(\.trimmed) + spellings)
     hasNumber = words.contains { $0.utf8.contains(where: \.isDigit) }
     isDefault = words == TableOptions().missing
   }

@@ -38,9 +38,12 @@ struct ColumnNames {
 
   /// The name of a Swift property's column, whatever its blanks, hyphens and underscores.
   func name(ofProperty property: String) -> String? {
-    func letters(_ name: String) -> String { name.lowercased().filter { !" _-".contains($0) } }
-    return index(of: property).map { all[$0] } ?? all.first { letters($0) == letters(property) }
+    if let index = index(of: property) { return all[index] }
+    let wanted = Self.letters(property)
+    return all.first { Self.letters($0) == wanted }
   }
+
+  static func letters(_ name: String) -> String { name.lowercased().filter { !" _-".contains($0) } }
 
   /// The first names, for a message.
   var listed: String {

@@ -23,6 +23,14 @@
   var tables: (@Sendable ([String]) throws -> [TableRequest])?
   /// Makes `JobSetup.broadcast` from the input, given the memory budget.
   var broadcast: (@Sendable (JobSetup, [InputFile], Int) throws -> [UInt8])?
+  /// Returns the folders that the job need not read, given its arguments.
+  var folderFilter: (@Sendable ([String], TableOptions) throws -> FolderFilter?)?
+  /// Estimates the output of a job that may write far more than it reads.
+  var outputBytes: (@Sendable (JobSetup, [InputFile]) throws -> Int)?
+  /// Whether the job has a second table, which begins at `JobConfiguration.secondTableStart`.
+  var readsSecondTable = false
+  /// Whether its rounds pass binary rows, in the place of lines.
+  var passesBinaryRows = false
   /// The format of a job that writes rows, if none is configured. Nil if it writes pairs.
   var rowFormat: TableOutput.Format?
   /// Whether the job's arguments are shell commands.

@@ -1,3 +1,5 @@
+package import Logging
+
 /// The jobs a program offers, by name.
 ///
 /// Register each job from code that knows its concrete type, so that the compiler specialises it:
@@ -10,6 +12,13 @@ public struct JobRegistry: Sendable {
   private(set) var jobs: [String: JobCode] = [:]
   /// Opens the store described by `JobSetup.store`. Nil in programs that write only files.
   package var openStore: (@Sendable ([UInt8]) throws -> any PartStore)?
+
+  /// Runs a job after copying its input from stores, and describing the one that it writes to.
+  package var withStore:
+    @Sendable (
+      JobConfiguration, JobRegistry, Logger, JobCancellation,
+      (JobConfiguration) async throws -> JobSummary
+    ) async throws -> JobSummary = { job, _, _, _, run in try await run(job) }
 
   /// Makes an empty registry.
   public init() {}

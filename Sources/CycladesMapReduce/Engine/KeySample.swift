@@ -37,7 +37,7 @@ struct KeySample {
 
 extension MapContext {
   /// For the driver, which maps some input before the job and passes over bad records.
-  init(sampling code: JobCode, _ access: InputAccess, windowBytes: Int, budget: Int = 256 << 20)
+  init(sampling code: JobCode, _ access: InputAccess, windowBytes: Int, budget: Int = 2 << 30)
     throws
   {
     let pool = BufferPool(budgetBytes: 64 << 20)

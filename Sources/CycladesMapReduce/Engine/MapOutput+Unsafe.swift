@@ -103,6 +103,7 @@ final class MapOutput {
     var written = WrittenRecords(count: 0, byteCount: 0)
     unsafe buffer.appendUnsafe(atMost: buffer.freeCapacity) { start in
       let room = capacity - around
+      unsafe cyc_shuffle_populate(start, room)
       written = unsafe source.write(range, to: start, capacity: room)
       let padded = (written.byteCount + 16 + 7) & ~7
       unsafe (start + written.byteCount).initializeMemory(

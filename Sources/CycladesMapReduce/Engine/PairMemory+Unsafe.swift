@@ -53,7 +53,17 @@
 
   /// Reports a warning to the user, among the named counters.
   func warn(_ text: String) {
-    if namedCounters.count < 8 { namedCounters[JobSummary.warningPrefix + text] = 1 }
+    guard namedCounters.values.count(where: { $0 < Self.refutation }) < 8 else { return }
+    namedCounters[JobSummary.warningPrefix + text] = 1
+  }
+
+  /// What a task adds to the counter of a warning to withdraw it.
+  static let refutation = 1 << 32
+
+  /// Reports a warning that holds only if no task refutes it.
+  func suspect(_ text: String, isRefuted: Bool) {
+    let name = JobSummary.warningPrefix + text
+    namedCounters[name] = max(namedCounters[name] ?? 1, isRefuted ? Self.refutation : 1)
   }
 
   /// Returns the job's counters and resets them to zero.

@@ -108,3 +108,9 @@ internal import CycladesReplication
     unsafe scratch.length = 0
   }
 }
+
+extension JobSetup {
+  func writer(_ columns: [OutputColumn]) -> RowWriter {
+    RowWriter(tableOutput ?? TableOutput(.csv), columns: columns)
+  }
+}

@@ -9,7 +9,7 @@ protocol SplitMapper: AnyObject {
 
 /// What a mapper works with.
 struct MapContext {
-  let format: RecordFormat
+  var format: RecordFormat
   let memory: TaskMemory
   let work: MapWork
   let access: InputAccess
@@ -56,12 +56,12 @@ struct MapContext {
 @usableFromInline struct PairWriter: ~Copyable {
   @usableFromInline var key: ByteWriter
   @usableFromInline var value: ByteWriter
-  private let memory: PairMemory
-  var drain: (Int) -> Void
+  @usableFromInline let memory: PairMemory
+  @usableFromInline var drain: (Int) -> Void
   /// The pairs of the current batch, and where the last of them ends.
-  private(set) var count = 0
-  private(set) var keyEnd = 0
-  private(set) var valueEnd = 0
+  @usableFromInline var count = 0
+  @usableFromInline var keyEnd = 0
+  @usableFromInline var valueEnd = 0
 
   init(_ memory: PairMemory, drain: @escaping (Int) -> Void) {
     self.memory = memory
@@ -71,9 +71,9 @@ struct MapContext {
   }
 
   /// Writes to the task's output.
-  init(_ work: MapWork) { self.init(work.memory) { work.log?.append($0) } }
+  @usableFromInline init(_ work: MapWork) { self.init(work.memory) { work.log?.append($0) } }
 
-  @usableFromInline @inline(__always) mutating func commit() {
+  @inlinable @inline(__always) mutating func commit() {
     unsafe memory.keys[count] = UnsafePointer(
       (key.start + keyEnd).assumingMemoryBound(to: UInt8.self))
     unsafe memory.lengths[count] = UInt32(truncatingIfNeeded: key.used - keyEnd)
@@ -89,13 +89,13 @@ struct MapContext {
   }
 
   /// Drops the bytes of an unfinished pair.
-  @usableFromInline mutating func rollBack() {
+  @inlinable mutating func rollBack() {
     key.used = keyEnd
     value.used = valueEnd
   }
 
   /// Drains the batch. Returns true if a key or value was too large.
-  @discardableResult mutating func flush() -> Bool {
+  @usableFromInline @discardableResult mutating func flush() -> Bool {
     if count > 0 { drain(count) }
     (keyEnd, valueEnd, count) = (0, 0, 0)
     rollBack()

@@ -36,12 +36,14 @@ extension ColumnProfile {
     mayRound = mayRound || later.mayRound
     isWidened = isWidened || later.isWidened
     hasSeveralZones = hasSeveralZones || later.hasSeveralZones
-    guard let first = stored else {
+    guard let first = stored, !isStoredInEmpty || later.isStoredInEmpty || later.stored == nil
+    else {
       stored = later.stored
       storedIn = later.storedIn
+      isStoredInEmpty = later.isStoredInEmpty
       return
     }
-    guard let type = later.stored, type != first else { return }
+    guard let type = later.stored, type != first, !later.isStoredInEmpty else { return }
     isWidened = true
     if (type.kind == .float) != (first.kind == .float) { mayRound = true }
     if type.isUTC, first.isUTC, type.zone != first.zone { hasSeveralZones = true }
@@ -50,7 +52,8 @@ extension ColumnProfile {
     let areNested = type.kind == .nested && first.kind == .nested
     if areNested, !request.output.isParquet { return }
     isMixed = true
-    guard request.types[name] == nil else { return }
+    // A typed job converts each file to the types of its properties.
+    guard request.types[name] == nil, request.extra != .own else { return }
     let conflict =
       areNested
       ? "other members or element types; --type '\(name)=text' copies both as JSON"
@@ -86,6 +89,7 @@ extension ColumnProfile {
     lacksDefault = lacksDefault || later.lacksDefault
     hasTime = hasTime || later.hasTime
     hasZone = hasZone || later.hasZone
+    hasYearLast = hasYearLast || later.hasYearLast
     hasNanoseconds = hasNanoseconds || later.hasNanoseconds
   }
 }

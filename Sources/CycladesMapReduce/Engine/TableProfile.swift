@@ -81,10 +81,14 @@ struct ColumnProfile: Codable, Hashable, Sendable {
   var hasTime = false
   var hasZone = false
   var hasNanoseconds = false
+  /// Whether one does not begin with its year.
+  var hasYearLast = false
 
   /// The type that holds the values of all Parquet files, and the first of those files.
   var stored: StoredType?
   var storedIn = ""
+  /// Whether those files have no rows, so that any other file decides.
+  var isStoredInEmpty = false
   /// Whether those files have different types, and different time zones.
   var isWidened = false
   var hasSeveralZones = false

@@ -19,12 +19,17 @@ struct TableRequest: Codable, Hashable, Sendable {
   /// With `Extra.own`: the properties of a typed row, if they are known. Only their columns are read.
   var properties: [String]?
 
+  /// Whether the table is the binary rows of a typed job's previous round.
+  var isBinary = false
+
   // Set by `resolved`.
   /// What each entry of the original `columns` stands for.
   var terms: [[ColumnTerm]] = []
   var extraColumns: [String] = []
   /// The keys of the `key=value` folders of all files.
   var folderColumns: [String] = []
+  /// Those of them that the first file has as columns of its own.
+  var shadowedFolders: [String] = []
   /// The names that the header of the first file has more than once.
   var repeatedNames: [String] = []
   /// The user's types by the names of the columns, and the keys of `options.types` that these had.
@@ -62,6 +67,11 @@ struct TableRequest: Codable, Hashable, Sendable {
     syntaxes += repeatElement(.name, count: columns.count - syntaxes.count)
     syntaxes += repeatElement(syntax, count: entries.count)
     columns += entries
+  }
+
+  /// The columns that the values of conditions name.
+  var operandColumns: [String] {
+    terms.indices.filter { syntax(of: $0) == .optional }.flatMap { terms[$0].flatMap(\.names) }
   }
 
   func syntax(of entry: Int) -> ColumnTerm.Syntax {

@@ -8,9 +8,14 @@
 /// in Hadoop and Spark. The output of a finished job can thus be the input of another. The output
 /// of a running or unfinished job is rejected, and so is a `LakeTable`.
 enum InputFiles {
-  static func find(_ paths: [String]) throws -> [InputFile] {
+  static func find(_ paths: [String], filter: FolderFilter? = nil) throws -> [InputFile] {
     let files = try paths.enumerated().flatMap { source, path in
-      try find(path).map {
+      var found = try find(path, filter)
+      // One file tells the columns of a table without matching rows.
+      if found.isEmpty, let skipped = filter?.firstSkipped {
+        found = Array(try find(skipped, nil).prefix(1))
+      }
+      return found.map {
         InputFile(path: $0.path, byteCount: $0.byteCount, identity: $0.identity, source: source)
       }
     }
@@ -18,12 +23,12 @@ enum InputFiles {
     return files
   }
 
-  private static func find(_ path: String) throws -> [InputFile] {
-    if let object = S3Path(path) { return try S3Client().inputs(at: object) }
+  private static func find(_ path: String, _ filter: FolderFilter?) throws -> [InputFile] {
+    if let object = S3Path(path) { return try S3Client().inputs(at: object, filter: filter) }
     var files: [InputFile] = []
     if let status = Files.status(path) {
-      try add(path, status, to: &files)
-      guard !files.isEmpty else {
+      try add(path, status, filter, to: &files)
+      guard !files.isEmpty || filter?.firstSkipped != nil else {
         throw MapReduceError(
           .input,
           "input folder '\(path)' has no files; check the path and that its volume is mounted")
@@ -36,7 +41,9 @@ enum InputFiles {
     guard !matches.isEmpty else {
       throw MapReduceError(.input, "cannot read input '\(path)': \(reason)")
     }
-    for match in matches { try add(match, status(match), to: &files) }
+    for match in matches where filter?.skips(match, isFolder: false) != true {
+      try add(match, status(match), filter, to: &files)
+    }
     // `**` and braces can reach a file both by its folder and by its name.
     var seen: Set<[UInt8]> = []
     return files.filter { seen.insert(Array($0.path.utf8)).inserted }
@@ -64,10 +71,10 @@ enum InputFiles {
   }
 
   private static func add(
-    _ path: String, _ status: Files.Status, to files: inout [InputFile]
+    _ path: String, _ status: Files.Status, _ filter: FolderFilter?, to files: inout [InputFile]
   ) throws {
     if status.isDirectory {
-      try addFolder(path, [status.identity.file], to: &files)
+      try addFolder(path, [status.identity.file], filter, to: &files)
     } else if status.isRegular {
       files.append(try file(path, status))
     } else {
@@ -87,26 +94,41 @@ enum InputFiles {
   /// Adds a folder recursively. `ancestors` holds the identities of the folder and its ancestors,
   /// to detect cycles.
   private static func addFolder(
-    _ folder: String, _ ancestors: [UInt64], to files: inout [InputFile]
+    _ folder: String, _ ancestors: [UInt64], _ filter: FolderFilter?, to files: inout [InputFile]
   ) throws {
     // Check before listing: a job that finishes in between could leave the listing incomplete.
     try OutputLayout.checkFinished(in: folder)
     guard let names = Files.names(in: folder) else {
       throw Files.failed(.input, "read input folder", folder)
     }
+    let first = files.count
     for name in names where !OutputLayout.isIgnoredInput(name, in: folder) {
       let path = folder.hasSuffix("/") ? folder + name : folder + "/" + name
       let status = try status(path)
       if status.isRegular {
         files.append(try file(path, status))
-      } else if status.isDirectory {
+      } else if status.isDirectory, filter?.skips(path) != true {
         guard !ancestors.contains(status.identity.file) else {
           throw MapReduceError(
             .input,
             "input folder '\(path)' links back to a folder that contains it; remove the link")
         }
-        try addFolder(path, ancestors + [status.identity.file], to: &files)
+        try addFolder(path, ancestors + [status.identity.file], filter, to: &files)
       }
     }
+    let log = folder + "/" + SparkStreamLog.folder
+    guard names.contains(SparkStreamLog.folder), let batches = Files.names(in: log) else { return }
+    let committed = try SparkStreamLog.committed(in: log, batches: batches) {
+      try Files.readOutput($0, in: log)
+    }
+    files[first...].removeAll { !committed.contains(SparkStreamLog.name(of: $0.path)) }
+  }
+}
+
+extension Files {
+  /// Reads a small file of a job's output.
+  static func readOutput(_ name: String, in folder: String) throws -> [UInt8] {
+    try S3Path(folder).map { try S3Client().contents($0.appending(name)) }
+      ?? contents("\(folder)/\(name)")
   }
 }

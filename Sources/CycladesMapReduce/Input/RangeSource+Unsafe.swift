@@ -20,9 +20,14 @@ final class RangeSource {
 
   init(_ copy: SpooledStream) { (stream, byteCount) = (copy, copy.byteCount) }
 
-  /// Makes a range readable. After `InputNotReady`, the same calls must be repeated.
-  func require(_ range: Range<Int>) throws {
-    let range = range.clamped(to: 0..<byteCount)
+  /// Makes ranges readable. After `InputNotReady`, the same call must be repeated.
+  func require(_ ranges: [Range<Int>]) throws {
+    let ranges = ranges.map { $0.clamped(to: 0..<byteCount) }
+    (stream as? S3Stream)?.expect(ranges)
+    try ranges.forEach(copy)
+  }
+
+  private func copy(_ range: Range<Int>) throws {
     guard let (segment, access) = remote, !range.isEmpty, offset(of: range) == nil else { return }
     let file = try spill ?? SpillFile(in: access.spillFolder)
     spill = file

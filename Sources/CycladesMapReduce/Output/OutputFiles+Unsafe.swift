@@ -1,12 +1,6 @@
 import Glibc
 
 extension Files {
-  /// Reads a small file of a job's output.
-  static func readOutput(_ name: String, in folder: String) throws -> [UInt8] {
-    try S3Path(folder).map { try S3Client().contents($0.appending(name)) }
-      ?? contents("\(folder)/\(name)")
-  }
-
   /// Adds a small file to a job's output.
   static func writeOutput(_ bytes: [UInt8], as name: String, in folder: String) throws {
     if let path = S3Path(folder) {

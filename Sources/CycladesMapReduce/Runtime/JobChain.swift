@@ -22,7 +22,10 @@ extension MapReduce {
     }
     return try run(stages: stages.count, from: stages[0].inputs, to: last) { index, before in
       var stage = stages[index]
-      if let before { stage.inputs = [before] }
+      if let before {
+        stage.inputs = [before] + stage.inputs.dropFirst(stage.secondTableStart ?? .max)
+        stage.secondTableStart = stage.secondTableStart.map { _ in 1 }
+      }
       return stage
     } run: { index, stage in
       try run(
@@ -60,7 +63,8 @@ extension MapReduce {
       var round = configuration
       // Intermediate rounds write the format that the job reads, whatever the final format is.
       if index < rounds - 1 {
-        round.format = code.format == .lengthPrefixed ? .pairs : .text
+        round.format = code.format == .lengthPrefixed || code.passesBinaryRows ? .pairs : .text
+        round.writesBinaryRows = code.passesBinaryRows
         round.compression = .none
         round.store = []
         round.tableOutput = nil
@@ -69,8 +73,15 @@ extension MapReduce {
         arguments = try next(arguments, lines(of: before))
         round.arguments = arguments
       } else if let before {
-        round.inputs = [before]
-        round.encoding = nil
+        // Every round reads the second table.
+        round.inputs = [before] + round.inputs.dropFirst(round.secondTableStart ?? .max)
+        round.readsBinaryRows = code.passesBinaryRows
+        if round.secondTableStart != nil {
+          round.secondTableStart = 1
+        } else {
+          round.encoding = nil
+          if code.passesBinaryRows { round.table = TableOptions() }
+        }
       }
       return round
     } run: {

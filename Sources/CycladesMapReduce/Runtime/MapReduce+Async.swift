@@ -23,14 +23,15 @@ extension MapReduce {
         let hasStarted = startThread(name: "mapreduce") {
           continuation.resume(with: Result { try body(cancellation) })
         }
-        if !hasStarted {
-          continuation.resume(
-            throwing: MapReduceError(
-              .worker, "cannot start a thread for the job; check the limit on threads (ulimit -u)"))
-        }
+        if !hasStarted { continuation.resume(throwing: MapReduceError.noThread) }
       }
     } onCancel: {
       cancellation.cancel()
     }
   }
+}
+
+extension MapReduceError {
+  static let noThread = MapReduceError(
+    .worker, "cannot start a thread for the job; check the limit on threads (ulimit -u)")
 }

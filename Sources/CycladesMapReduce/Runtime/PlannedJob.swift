@@ -27,7 +27,9 @@ struct PlannedJob {
     run: Runner = { try $0.runOnThreads() }
   ) throws {
     var configuration = configuration
-    if let format = jobs.jobs[configuration.job]?.rowFormat, configuration.tableOutput == nil {
+    if let format = jobs.jobs[configuration.job]?.rowFormat, configuration.tableOutput == nil,
+      !configuration.writesBinaryRows
+    {
       guard [.text, .jsonLines].contains(configuration.format) || !configuration.store.isEmpty
       else {
         throw MapReduceError(
@@ -54,7 +56,7 @@ struct PlannedJob {
     setup.workingFolder = Files.realPath(".") ?? ""
     setup.output = configuration.output
     setup.partSuffix = configuration.layout.suffix
-    let tables = try code.tables?(setup.arguments) ?? []
+    let tables = try configuration.tables(of: code)
     guard !tables.isEmpty || configuration.table == TableOptions() else {
       throw MapReduceError(
         .usage,
@@ -65,22 +67,33 @@ struct PlannedJob {
     if configuration.tableOutput?.isParquet == true { _ = try ParquetModule.shared() }
     if tables.isEmpty { _ = try code.makeTask(setup) }
     standardInput = try configuration.takeStandardInput(cancellation)
-    let files = try InputFiles.find(configuration.inputs)
-    try configuration.checkOutput(inputs: configuration.inputs, files: files)
     // Find out now, not after the work is done, whether the trace can be written.
     try JobTrace.write("", to: configuration.trace)
+    var filter = try code.folderFilter?(setup.arguments, configuration.table)
+    var files = try InputFiles.find(configuration.inputs, filter: filter)
+    try configuration.checkOutput(inputs: configuration.inputs, files: files)
     while setup.tables.count < tables.count {
       let input = TableInput(
         files: files, configuration: configuration, code: code, cancellation: cancellation)
       do {
-        setup = try setup.resolving(tables, in: input) {
+        let resolved = try setup.resolving(tables, in: input) {
           try Self.survey($0, in: files, &configuration, run)
+        }
+        if filter?.applies(to: resolved.tables[0]) != false {
+          setup = resolved
+          break
         }
       } catch let error as MapReduceError
         where error.code == .unproven && !configuration.surveysTables
       {
         configuration.survey(because: error)
+        continue
+      } catch let error as MapReduceError where [.input, .usage].contains(error.code) {
+        // Only the files that were left out may have a column.
+        if filter?.firstSkipped == nil { throw error }
       }
+      filter = nil
+      files = try InputFiles.find(configuration.inputs)
     }
     for index in tables.indices { setup.tables[index].checksDates = configuration.checksDates }
     self.configuration = configuration
@@ -90,11 +103,14 @@ struct PlannedJob {
     plan = InputPlan(
       files, format: code.format,
       splitBytes: configuration.splitBytes / (isDefaultSplit ? density : 1),
-      wholeBytes: tables.isEmpty ? -1 : configuration.wholeTableBytes)
+      wholeBytes: tables.isEmpty
+        ? -1 : configuration.readsBinaryRows ? .max : configuration.wholeTableBytes)
     setup.broadcast = try code.broadcast?(setup, files, configuration.memoryBytes) ?? []
-    let isSmallTable = configuration.tableOutput != nil && plan.byteCount <= 32 << 20
+    let isTable = configuration.tableOutput != nil || configuration.writesBinaryRows
+    let byInput = isTable && plan.byteCount <= 32 << 20 ? 1 : plan.partitions(density: density)
     setup.partitions =
-      configuration.partitions ?? (isSmallTable ? 1 : plan.partitions(density: density))
+      try configuration.partitions
+      ?? max(byInput, min((code.outputBytes?(setup, files) ?? 0) >> 26, 1024))
     // Output to a store is partitioned by shard, so it needs no boundaries.
     if code.order == .total && store == nil {
       setup.boundaries = try KeySample.boundaries(plan, code: code, setup: setup)
@@ -303,6 +319,37 @@ extension JobConfiguration {
   }
 }
 
+extension JobConfiguration {
+  /// The job's tables, each with its inputs.
+  fileprivate func tables(of code: JobCode) throws -> [TableRequest] {
+    var tables = try code.tables?(arguments) ?? []
+    if readsBinaryRows { tables[0].isBinary = true }
+    guard code.readsSecondTable == (secondTableStart != nil) else {
+      throw MapReduceError(
+        .usage,
+        code.readsSecondTable
+          ? "'\(job)' reads two tables; give the second with --second-input"
+          : "'\(job)' reads no second table; remove --second-input")
+    }
+    guard let start = secondTableStart else { return tables }
+    guard start > 0, start < inputs.count else {
+      throw MapReduceError(.usage, "each of the two tables of '\(job)' needs an input")
+    }
+    tables[0].sources = 0..<start
+    tables[1].sources = start..<Int.max
+    return tables
+  }
+}
+
+extension FolderFilter {
+  /// Whether the conditions are about folders, and not about columns of the files.
+  fileprivate func applies(to table: TableRequest) -> Bool {
+    firstSkipped == nil
+      || keys.isDisjoint(with: table.shadowedFolders.map(ColumnNames.fold))
+        && words.subtracting(keys).isDisjoint(with: table.operandColumns.map(ColumnNames.fold))
+  }
+}
+
 extension JobSetup {
   fileprivate func resolving(
     _ requests: [TableRequest], in input: TableInput,
@@ -311,7 +358,9 @@ extension JobSetup {
     var setup = self
     setup.tables = try requests.map { try $0.resolved(in: input, surveyAll: surveyAll) }
     let keys = Set((input.configuration.table.types ?? [:]).keys)
-    if let unknown = keys.subtracting(setup.tables.flatMap(\.typeKeys)).min() {
+    if let unknown = keys.subtracting(setup.tables.flatMap(\.typeKeys)).min(),
+      !input.configuration.readsBinaryRows
+    {
       let mayCome = setup.tables.contains { $0.profile.isTyped && !$0.profile.isComplete }
       throw MapReduceError(
         mayCome && !input.configuration.surveysTables ? .unproven : .usage,
@@ -326,8 +375,9 @@ extension JobSummary {
   /// Moves the first of the tasks' warnings out of the counters.
   fileprivate mutating func takeWarnings() {
     let names = counters.keys.filter { $0.hasPrefix(Self.warningPrefix) }.sorted()
+    let standing = names.filter { counters[$0, default: 0] < PairMemory.refutation }
     for name in names { counters[name] = nil }
-    warnings = names.prefix(10).map { String($0.dropFirst(Self.warningPrefix.count)) }
+    warnings = standing.prefix(10).map { String($0.dropFirst(Self.warningPrefix.count)) }
   }
 
   /// Adds the statistics of a map task's winning attempt.

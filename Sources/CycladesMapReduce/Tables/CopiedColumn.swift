@@ -44,7 +44,7 @@ struct CopiedColumn {
     if declared == .number { _ = batch.numbers(index) }
     if declared == .date { _ = batch.dates(index) }
     let isStored = batch.types[index] != nil
-    if isStored, keepsLiterals { return batch.values(name, as: type) }
+    if isStored, keepsLiterals || batch.composes(name) { return batch.values(name, as: type) }
     return batch.text(
       index, options: keepsLiterals ? CYC_KEEP_NULLS | CYC_KEEP_LITERALS : 0,
       editing: isStored ? [] : batch.find(.ambiguousMark, in: index)

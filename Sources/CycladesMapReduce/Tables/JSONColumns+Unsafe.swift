@@ -23,6 +23,10 @@ internal import CCycladesRows
   private let values: UnsafeMutableBufferPointer<cyc_cell>
   /// The keys of the previous object, which the next one usually repeats.
   private var recent: [(name: [UInt8], column: Int?)] = []
+  /// The keys of the object with the most so far, for `addOrdinaryRows`.
+  private var usual: UsualKeys?
+  /// Whether a key is the column of a Swift property, whatever its blanks, hyphens and underscores.
+  private var matchesProperties = false
 
   convenience init(_ row: TableRow, survey: TableSurvey?) {
     let request = row.request
@@ -38,6 +42,7 @@ internal import CCycladesRows
       [$0.text[...]] + $0.text.split(whereSeparator: " .,:()*/+-".contains)
     }
     needs = { request.extra == .all || words.contains($0[...]) }
+    matchesProperties = request.extra == .own
   }
 
   private init(
@@ -108,6 +113,9 @@ internal import CCycladesRows
       unsafe values[column] = members[2 * index + 1]
     }
     for column in contested { try chooseMember(for: column, among: count) }
+    if prefix.isEmpty, paths.isEmpty, contested.isEmpty, count > usual?.count ?? 0 {
+      usual = UsualKeys(recent.prefix(count), places: places)
+    }
     var flags: UInt32 = 0
     for (cell, key) in places where unsafe prefix.isEmpty || cells[cell].length == 0 {
       unsafe cells[cell] = values[key]
@@ -124,6 +132,18 @@ internal import CCycladesRows
       flags |= try unsafe child(at: key, names).select(value.bytes, value.length, into: cells)
     }
     return flags
+  }
+
+  /// Like `RowParser.addOrdinaryRows`.
+  func addOrdinaryRows(from next: inout cyc_row_place, stop: Int, to batch: TableBatch) {
+    guard let usual else { return }
+    let count = batch.rows.count
+    var table = unsafe cyc_json_table(
+      keys: usual.keys, key_count: UInt32(usual.count), width: UInt32(batch.width))
+    batch.rows.count += unsafe Int(
+      cyc_json_rows(
+        &table, batch.window, UInt32(stop), &next, UInt32(batch.capacity - count),
+        batch.cells + count * batch.width, batch.places + count))
   }
 
   /// Of keys such as `id` and `ID` in one object, takes the one that is spelled as the column is.
@@ -160,10 +180,39 @@ internal import CCycladesRows
       return recent[index].column
     }
     let name = unsafe key.copied(nil).text
-    let column = keys.index(of: name)
+    var column = keys.index(of: name)
+    if matchesProperties, column.flatMap({ spellings[$0] }) == nil {
+      let letters = ColumnNames.letters(name)
+      column = spellings.filter { ColumnNames.letters($1) == letters }.keys.min() ?? column
+    }
     try notice(name, column != nil)
     if index == recent.count { recent.append(([], nil)) }
     recent[index] = unsafe (Array(raw), column)
     return column
+  }
+}
+
+/// The keys of an object, as the C loop wants them.
+@safe private final class UsualKeys {
+  let keys: UnsafeMutablePointer<cyc_json_key>
+  let count: Int
+
+  /// Nil if a key has several cells.
+  init?(_ members: ArraySlice<(name: [UInt8], column: Int?)>, places: [(cell: Int, key: Int)]) {
+    let cells = Dictionary(places.map { ($0.key, $0.cell) }) { first, _ in first }
+    guard cells.count == places.count else { return nil }
+    count = members.count
+    unsafe keys = .allocate(capacity: count)
+    for (index, (name, column)) in members.enumerated() {
+      let copy = UnsafeMutablePointer<UInt8>.allocate(capacity: name.count)
+      unsafe copy.initialize(from: name, count: name.count)
+      unsafe keys[index] = cyc_json_key(
+        name: copy, length: UInt32(name.count), cell: Int32(column.flatMap { cells[$0] } ?? -1))
+    }
+  }
+
+  deinit {
+    for index in 0..<count { unsafe keys[index].name.deallocate() }
+    unsafe keys.deallocate()
   }
 }

@@ -23,7 +23,7 @@ internal import CCycladesColumns
     (self.source, self.name) = (source, name)
     let size = source.byteCount
     // The library begins with the last 64 KiB.
-    try source.require(size - (64 << 10)..<size)
+    try source.require([size - (64 << 10)..<size])
     var tail: UInt64 = 0
     guard size >= 12, try unsafe source.read(size - 8..<size, into: &tail),
       tail.littleEndian >> 32 == 0x3152_4150
@@ -32,7 +32,7 @@ internal import CCycladesColumns
     guard footer <= min(size - 12, Self.footerLimit) else {
       throw damaged("its footer claims \(footer) bytes")
     }
-    try source.require(size - 8 - footer..<size)
+    try source.require([size - 8 - footer..<size])
     let read: cyc_parquet_source = { context, start, range in
       unsafe Unmanaged<ParquetFile>.fromOpaque(context.unsafelyUnwrapped).takeUnretainedValue()
         .read(range, into: start.unsafelyUnwrapped)
@@ -83,7 +83,15 @@ internal import CCycladesColumns
           scale: Int(column.type.scale), isUTC: column.type.is_utc,
           zone: String(cString: column.zone), detail: String(cString: column.detail)))
     }
-    return TableLayout(names: ColumnNames(names), stored: types, members: members)
+    let isEmpty = unsafe (0..<module.functions.group_count(reader)).allSatisfy {
+      unsafe module.functions.row_count(reader, $0) == 0
+    }
+    return TableLayout(names: ColumnNames(names), stored: types, members: members, isEmpty: isEmpty)
+  }
+
+  var pandas: PandasMetadata? {
+    guard let text = unsafe module.functions.metadata(reader, "pandas") else { return nil }
+    return try? JSON.decode(unsafe String(cString: text))
   }
 
   private func chunk(_ column: Int32) throws -> Range<Int> {
@@ -123,10 +131,9 @@ internal import CCycladesColumns
         mapper.needsRows(of: batch, { statistics($0, batch) })
       {
         let columns = Self.columns(of: batch)
-        for range in try columns.filter({ $0 >= 0 }).map({ try chunk($0 & ~CYC_PARQUET_JSON) }) {
-          // The library reads a little further in files of old writers.
-          try source.require(range.lowerBound..<range.upperBound + 100)
-        }
+        let chunks = try columns.filter { $0 >= 0 }.map { try chunk($0 & ~CYC_PARQUET_JSON) }
+        // The library reads a little further in files of old writers.
+        try source.require(chunks.map { $0.lowerBound..<$0.upperBound + 100 })
         try check(unsafe module.functions.begin(reader, nextGroup, columns, Int32(columns.count)))
         isInGroup = true
       } else {
@@ -140,9 +147,11 @@ internal import CCycladesColumns
     let (row, request) = (batch.row, batch.row.request)
     return row.names.indices.map { index in
       guard let column = row.columns[index], batch.types[index]?.kind != .null else { return -1 }
-      let isCopied = request.output.isParquet && request.nativeType(of: row.names[index]) != nil
+      let isBinary =
+        request.extra == .own
+        || request.output.isParquet && request.nativeType(of: row.names[index]) != nil
       return Int32(column)
-        | (batch.types[index]?.kind == .nested && !isCopied ? CYC_PARQUET_JSON : 0)
+        | (batch.types[index]?.kind == .nested && !isBinary ? CYC_PARQUET_JSON : 0)
     }
   }
 

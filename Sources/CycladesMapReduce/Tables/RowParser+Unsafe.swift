@@ -70,7 +70,8 @@ internal import CCycladesRows
 
   /// Adds ordinary rows from `next` on to a batch, as long as they end before `stop`.
   func addOrdinaryRows(from next: inout cyc_row_place, stop: Int, to batch: TableBatch) {
-    guard json == nil, fieldCount == columnCount else { return }
+    if let json { return json.addOrdinaryRows(from: &next, stop: stop, to: batch) }
+    guard fieldCount == columnCount else { return }
     let count = batch.rows.count
     batch.rows.count += unsafe labels.filter.withUnsafeBufferPointer { labels in
       unsafe header.withUnsafeBufferPointer { header in

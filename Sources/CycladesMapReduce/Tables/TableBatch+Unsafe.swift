@@ -112,12 +112,18 @@ internal import CCycladesRows
     return unsafe UnsafeRawBufferPointer(start: window + Int(place.start), count: Int(place.length))
   }
 
+  /// The mean length of the rows of text.
+  var rowBytes: Int? {
+    guard unsafe window != nil, rows.count > 0 else { return nil }
+    return (0..<rows.count).reduce(0) { unsafe $0 + Int(places[$1].length) } / rows.count + 1
+  }
+
   /// Visits all rows for a user's code. `memory` learns each row's text, for a crash report.
-  @inline(__always) func visitAll(_ memory: PairMemory, _ body: (Int, RawSpan) throws -> Void) {
+  @inline(__always) func visitAll(_ memory: PairMemory, _ body: (Int) throws -> Void) {
     visit(0..<rows.count) {
       let text = unsafe text(ofRow: $0)
       unsafe memory.record.pointee = text.baseAddress?.assumingMemoryBound(to: UInt8.self)
-      try body($0, unsafe RawSpan(_unsafeBytes: text))
+      try body($0)
     }
     unsafe memory.record.pointee = nil
   }
@@ -135,7 +141,7 @@ internal import CCycladesRows
     return unsafe cyc_cells(first: cells + index, stride: UInt32(width))
   }
 
-  enum Suspicion { case ambiguousMark, missing, digit, noDigit, code, variant }
+  enum Suspicion { case ambiguousMark, missing, digit, noDigit, code, variant, combining }
 
   /// The live rows whose cell may be of a kind.
   func find(_ suspicion: Suspicion, in index: Int) -> [Int] {
@@ -146,6 +152,7 @@ internal import CCycladesRows
     case .digit, .noDigit: unsafe cyc_find_digits(rows.raw, cells, suspicion == .digit)
     case .code: unsafe cyc_find_codes(rows.raw, cells)
     case .variant: unsafe cyc_find_variants(rows.raw, cells)
+    case .combining: unsafe cyc_find_combining(rows.raw, cells)
     }
     return rows.takeIrregular()
   }
@@ -173,12 +180,20 @@ internal import CCycladesRows
   func values(_ name: String, as type: StoredType) -> Column {
     let index = index(name)
     if type == .number { return numbers(index) }
+    if type == .text, composes(name) { return text(index, in: .composed) }
     if let column = storedColumn(index, for: type) { return convert(column, to: type, index) }
     switch type.columnKind {
     case .number: return convert(numbers(index), to: type, index)
     case .date: return convert(dates(index), to: type, index)
+    case .text where type.isClock: return convert(clocks(index), to: type, index)
     case .text: return type == .boolean ? booleans(index) : text(index)
     }
+  }
+
+  /// Beside files of text, which are read in NFC, stored strings must be too.
+  func composes(_ name: String) -> Bool {
+    !row.request.isParquet && types[index(name)]?.kind == .text && row.request.profile[name].isMixed
+      && !row.options.isVerbatim
   }
 
   /// The same as keys, in which the text of the number 7 is the string "7".
@@ -238,6 +253,35 @@ internal import CCycladesRows
     return column
   }
 
+  enum Spelling { case composed, lowercased }
+
+  /// The cells in Unicode NFC, or with ASCII in lower case.
+  func text(_ index: Int, in spelling: Spelling) -> Column {
+    let row = row
+    let some = find(spelling == .composed ? .combining : .variant, in: index)
+    return text(index, options: types[index] == nil ? 0 : CYC_KEEP_NULLS, editing: some) {
+      let cell = row[index].copied()
+      try row.replace(index) {
+        $0.append(bytes: spelling == .composed ? CellText.composed(cell) : cell.map(\.lowercased))
+      }
+    }
+  }
+
+  /// Times of day or durations, in seconds.
+  private func clocks(_ index: Int) -> Column {
+    requireCells(index)
+    let row = row
+    var column = rows.nullNumbers()
+    visit(0..<rows.count) {
+      if row.isMissing(index) { return }
+      guard let seconds = BigDecimal(clock: row[index].copied()) else {
+        throw row.fault(index, "is not HH:MM or HH:MM:SS")
+      }
+      unsafe cyc_set_number(rows.raw, &column.raw, UInt32($0), seconds.description)
+    }
+    return column
+  }
+
   /// `advice` ends the error for other text.
   func numbers(_ index: Int, advice: String = "") -> Column {
     if let known = knownNumbers[index] { return known }
@@ -253,14 +297,19 @@ internal import CCycladesRows
     return column
   }
 
-  private func parsedNumbers(_ index: Int, advice: String) -> Column {
+  /// The numbers that have a common form. The others are null and irregular.
+  func commonNumbers(_ index: Int) -> cyc_column {
     let source = unsafe cells(of: index)
     // The first number checks the column's rules, and opens the fast path.
     for first in 0..<rows.count {
       guard row.numberFormat(index).mark == 0, !row.missing.hasNumber else { break }
-      visit(first...first) { _ in _ = try row.number(index, advice: advice) }
+      visit(first...first) { _ in _ = try? row.number(index) }
     }
-    var column = unsafe cyc_parse_numbers(rows.raw, source, row.numberFormat(index))
+    return unsafe cyc_parse_numbers(rows.raw, source, row.numberFormat(index))
+  }
+
+  private func parsedNumbers(_ index: Int, advice: String) -> Column {
+    var column = unsafe commonNumbers(index)
     visit(rows.takeIrregular()) {
       guard let number = try row.number(index, advice: advice) else { return }
       unsafe cyc_set_number(rows.raw, &column, UInt32($0), number.description)
@@ -272,10 +321,7 @@ internal import CCycladesRows
   func dates(_ index: Int, skipsWords: Bool = false) -> Column {
     if let column = storedColumn(index, for: .writtenDate) { return column }
     let row = row
-    let format = row.rules(index).dates
-    var column = unsafe Column(
-      cyc_parse_dates(rows.raw, cells(of: index), format.order, format.pattern, zone?.raw),
-      .writtenDate)
+    var column = commonDates(index)
     visit(rows.takeIrregular()) {
       if skipsWords, !row[index].hasDigit { return }
       guard let date = try row.date(index) else { return }
@@ -286,6 +332,14 @@ internal import CCycladesRows
     column = rows.nullable(column)
     visit(find(.missing, in: index)) { if row.isMissing(index) { column.setNull($0) } }
     return column
+  }
+
+  /// Like `commonNumbers`.
+  func commonDates(_ index: Int) -> Column {
+    let format = row.rules(index).dates
+    return unsafe Column(
+      cyc_parse_dates(rows.raw, cells(of: index), format.order, format.pattern, zone?.raw),
+      .writtenDate)
   }
 
   private func booleans(_ index: Int) -> Column {

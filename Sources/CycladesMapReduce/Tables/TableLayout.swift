@@ -21,6 +21,8 @@ struct TableLayout {
   /// In Parquet, the type of each column, and those that are members of a struct.
   var stored: [StoredType]?
   var members: Set<Int> = []
+  /// Whether a Parquet file has no rows. pandas gives the columns of such a file arbitrary types.
+  var isEmpty = false
   /// The number of fields of the header, with the unnamed ones at its end.
   var headerWidth = 0
 

@@ -13,6 +13,8 @@ internal import CCycladesRows
   private var text: (parser: RowParser, batch: TableBatch)?
   private var parquet: (file: ParquetFile, batch: TableBatch)?
   private var isInParquet = false
+  /// The files of a table usually have the same metadata, which takes long to parse.
+  private var hasCheckedPandas = false
   private var bounds: (start: RowBoundary, end: RowBoundary?)?
   /// Where the window begins, how much of it is read, and how large it is to be.
   private var position: InputPosition?
@@ -119,8 +121,10 @@ internal import CCycladesRows
       parquet = nil
       let name = StandardInput.name(of: member.name)
       let file = try ParquetFile(
-        source, name: name, memoryBytes: context.memory.share.byteCount / 2)
-      parquet = (file, try makeBatch(file.layout, table: table(of: segment), file: name))
+        source, name: name, memoryBytes: context.memory.share.pageBytesMax)
+      let batch = try makeBatch(file.layout, table: table(of: segment), file: name)
+      parquet = (file, batch)
+      if !context.work.ignoresBadRecords { warn(of: file, batch.row) }
     }
     guard let (file, batch) = parquet else { return }
     if !isInParquet { file.rewind(source) }
@@ -141,6 +145,13 @@ internal import CCycladesRows
       try mapper.flush(isLast: false)
       cellsLeft -= count == 0 ? cellsLeft : count * (batch.width + 1)
     }
+  }
+
+  private func warn(of file: ParquetFile, _ row: TableRow) {
+    guard !hasCheckedPandas, let pandas = file.pandas else { return }
+    hasCheckedPandas = true
+    let warnings = pandas.warnings(reading: row.names, copiesAll: row.request.extra == .all)
+    for index in warnings.indices { row.warn(warnings[index], about: index) }
   }
 
   // MARK: Text

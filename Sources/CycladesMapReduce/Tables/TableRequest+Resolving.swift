@@ -29,6 +29,7 @@ extension TableRequest {
   {
     var (blank, input) = (self, input)
     input.files.removeAll { !sources.contains($0.source) }
+    if isBinary { return self }
     blank.configure(for: input)
     let readsAll = input.configuration.surveysTables
     guard let (layout, file) = try input.firstLayout(for: blank) else {
@@ -45,7 +46,7 @@ extension TableRequest {
       (request.columns, request.hasNames) = ([], true)
     }
     // Keys and fields that a survey finds may be further columns to survey.
-    while extra != .own || readsAll {
+    while extra != .own || readsAll || !request.isParquet {
       let survey = try readsAll ? surveyAll(request) : TableSurvey(sampling: request, input)
       let next = try blank.bound(to: layout, of: file, input, survey)
       let isSettled = next.columns + next.extraColumns == request.columns + request.extraColumns
@@ -90,6 +91,7 @@ extension TableRequest {
     add(folderColumns)
     if layout.stored != nil { add(survey?.paths.sorted() ?? []) }
     try request.bindTerms(layout, of: file)
+    request.shadowedFolders = folderColumns.filter { first.names.index(of: $0) != nil }
     request.hasNames = layout.hasNames
     request.repeatedNames = layout.names.repeated.sorted()
     request.isParquet =

@@ -23,6 +23,12 @@ extension TableRequest {
     return nil
   }
 
+  /// Number or date, if most stored strings of a column without `--type` spell one.
+  func spelledKind(of name: String) -> ColumnKind? {
+    guard types[name] == nil, nativeType(of: name)?.isString == true else { return nil }
+    return profile[name].kind == .text ? nil : profile[name].kind
+  }
+
   /// The kind of a column whose least or greatest value is wanted. It is never guessed to be text,
   /// because the bytes of "$9" are greater than those of "$10".
   func rankingKind(of name: String) throws -> ColumnKind {
@@ -63,7 +69,8 @@ extension TableRequest {
     let areCodes = column.hasPadded && column.shortest == column.longest
     let hasNumbers = column.kind == .number && !areCodes || column.currency != nil
     let hasDates =
-      column.kind == .date && (column.hasTime || !column.evidence.isDisjoint(with: .orders))
+      column.kind == .date
+      && (column.hasTime || column.hasYearLast || !column.evidence.isDisjoint(with: .orders))
     guard types[name] == nil, hasNumbers || hasDates else { return nil }
     let kind: ColumnKind = hasDates ? .date : .number
     return "column \(name.utf8.excerpt()) has \(kind.plural), but is ordered as text; choose with "

@@ -34,7 +34,10 @@ internal import CycladesState
       layout, request, table, file, memory
     )
     (self.names, self.columns) = (names, columns)
-    options = request.options(of: file)
+    var options = request.options(of: file)
+    // Swift compares strings in NFC anyway, so a typed job gets them as JSON has them.
+    if request.extra == .own, layout.isJSON { options.isVerbatim = true }
+    self.options = options
     missing = MissingCells(options.missing)
     knownRules = names.map { _ in nil }
     unsafe cells = UnsafeMutableBufferPointer(start: nil, count: 0)
@@ -145,24 +148,12 @@ internal import CycladesState
   /// Whether a cell is a JSON value other than a string.
   func isLiteral(_ index: Int) -> Bool { unsafe cells[index].flags & CYC_CELL_JSON != 0 }
 
-  /// Whether a cell is a JSON string that was neither repaired nor normalized.
-  func isVerbatimString(_ index: Int) -> Bool {
-    unsafe cells[index].flags & (CYC_CELL_JSON | CYC_CELL_INVALID | CYC_CELL_COMBINING) == 0
-  }
-
   @inline(__always) func string(_ index: Int) -> String {
     let cell = unsafe cells[index]
     return unsafe String(utf8: cell.bytes.unsafelyUnwrapped, count: Int(cell.length))
   }
 
   func byteCount(_ index: Int) -> Int { unsafe Int(cells[index].length) }
-
-  /// A JSON number, if it has the common form.
-  func literalNumber(_ index: Int) -> FixedDecimal? {
-    let number = unsafe cyc_cell_decimal(cells[index], .point)
-    guard isLiteral(index), number.scale >= 0 else { return nil }
-    return FixedDecimal(mantissa: Int128(number.mantissa), scale: Int(number.scale))
-  }
 
   /// The number of decimals of a cell that has the common form with this mark.
   func plainScale(_ index: Int, mark: UInt8) -> Int? {
@@ -193,11 +184,6 @@ internal import CycladesState
       return nil
     }
     return FixedDecimal(mantissa: Int128(number.mantissa), scale: Int(number.scale))
-  }
-
-  /// The cell as an integer, if it has the common form.
-  @inline(__always) func plainInteger(_ index: Int) -> Int? {
-    plainNumber(index).flatMap { $0.scale == 0 ? Int(truncatingIfNeeded: $0.mantissa) : nil }
   }
 
   func fault(_ index: Int, _ reason: String, _ code: MapReduceError.Code = .job) -> MapReduceError {

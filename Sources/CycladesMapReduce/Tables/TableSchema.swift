@@ -5,14 +5,25 @@ extension TableRequest {
     var seen: Set<String> = []
     guard extra == .own else { return (columns + extraColumns).filter { seen.insert($0).inserted } }
     var known = layout.names
-    // A typed job decodes a line of JSON as a whole.
-    for name in folderColumns where !layout.isJSON && known.index(of: name) == nil {
-      known.append(name)
-    }
-    return properties?.compactMap(known.name(ofProperty:))
-      ?? known.all.filter {
-        layout.names.index(of: $0).flatMap { layout.stored?[$0].isScalar } != false
+    for name in folderColumns where known.index(of: name) == nil { known.append(name) }
+    var names = (properties ?? []).compactMap { column(ofProperty: $0, in: known, layout) }
+    if layout.isJSON {
+      // Other keys come from the whole line.
+      names += folderColumns.filter { layout.names.index(of: $0) == nil }
+    } else if properties == nil || profile.isComplete {
+      names += known.all.filter {
+        layout.names.index(of: $0).flatMap { layout.stored?[$0].kind } != .unsupported
       }
+    }
+    return names.filter { seen.insert($0).inserted }
+  }
+
+  /// The column of a typed row's property among these names. In JSON it may come with a later row.
+  func column(ofProperty property: String, in names: ColumnNames, _ layout: TableLayout) -> String?
+  {
+    let name = names.name(ofProperty: property)
+    guard layout.isJSON else { return name }
+    return name.flatMap { properties?.contains($0) == true ? nil : $0 } ?? property
   }
 
   /// The index of each column in a file. Nil for a folder, and where JSON or Parquet lacks it.
@@ -27,7 +38,7 @@ extension TableRequest {
       }
       // A name that the first file repeats too was chosen by its number, or with all columns.
       if layout.names.repeated.contains(layout.names.all[index]), !repeatedNames.contains(name),
-        extra != .own || properties != nil
+        extra != .own
       {
         throw MapReduceError(
           .input, "input '\(file)' has several columns \(name.utf8.excerpt()); rename all but one")
@@ -72,6 +83,7 @@ extension TableRow {
 
   /// Throws unless the file fits what the driver has seen of the table.
   func checkSchema() throws {
+    if layout.isEmpty { return }
     let read = layout.members.union(columns.compactMap(\.self))
     if request.extra == .all,
       let other = layout.names.all.indices.first(where: { !read.contains($0) })

@@ -60,10 +60,11 @@ final class TableSurvey: BatchMapper {
       var own = ColumnProfile()
       own.stored = next.storedType(index).flatMap { $0.kind == .null ? nil : $0 }
       own.storedIn = next.file
+      own.isStoredInEmpty = next.layout.isEmpty
       own.isMixed = next.storedType(index) == nil
       let name = next.names[index]
       try column.mergeStoredType(own, name: name, request)
-      column.hasFloats = column.hasFloats || own.stored?.kind == .float
+      column.hasFloats = column.hasFloats || own.stored?.kind == .float && !next.layout.isEmpty
       return column
     }
     wanted = cells.indices.filter { index in
@@ -120,7 +121,7 @@ extension ColumnProfile {
       return
     }
     let hasFormat = !row.request.types.isEmpty && row.rules(index).dates.pattern != nil
-    if !hasFormat, addPlainNumber(row, index) { return }
+    if !hasFormat, addPlainNumber(row, index) || addCommonAmount(row, index) { return }
     let date = (hasFormat ? row.rules(index).dates : DateFormat()).read(cell)
     if date.status == CYC_DATE_PREFIX { return partialDates += 1 }
     guard date.isDate else { return addOtherNumber(row, index) }
@@ -129,6 +130,7 @@ extension ColumnProfile {
     evidence.formUnion(Evidence(rawValue: date.order))
     hasTime = hasTime || date.precision > CYC_DATE_DAY
     hasZone = hasZone || date.zone != 0
+    hasYearLast = hasYearLast || !cell.extracting(first: 4).allSatisfy(\.isDigit)
     hasNanoseconds = hasNanoseconds || date.nanoseconds % 1000 != 0
   }
 
@@ -144,6 +146,44 @@ extension ColumnProfile {
       addNumber(row, index, whole: length - scale, scale: scale, proves: .comma)
     } else {
       return false
+    }
+    return true
+  }
+
+  /// Numbers such as -1,250.5, and the same after the column's currency sign, without allocating.
+  private mutating func addCommonAmount(_ row: TableRow, _ index: Int) -> Bool {
+    let cell = row[index]
+    var at = cell.byte(0) == .minus ? 1 : 0
+    let hasCurrency = at < cell.byteCount && !cell.byte(at).isDigit
+    if hasCurrency {
+      guard let currency else { return false }
+      for byte in currency.utf8 {
+        guard at < cell.byteCount, cell.byte(at) == byte else { return false }
+        at += 1
+      }
+    }
+    let first = at
+    var (whole, group, isGrouped) = (0, 0, false)
+    while at < cell.byteCount, cell.byte(at) != .point {
+      if cell.byte(at).isDigit {
+        whole += 1
+        group += 1
+      } else if cell.byte(at) == .comma, isGrouped ? group == 3 : (1...3).contains(group) {
+        (group, isGrouped) = (0, true)
+      } else {
+        return false
+      }
+      at += 1
+    }
+    let scale = cell.byteCount - at - 1
+    guard (1...2).contains(scale), (1...14).contains(whole), !isGrouped || group == 3,
+      cell.byte(first) != .zeroDigit, cell.extracting(last: scale).allSatisfy(\.isDigit)
+    else { return false }
+    if hasCurrency {
+      evidence.formUnion(.point)
+      (wholeDigits, self.scale) = (max(wholeDigits, whole), max(self.scale, scale))
+    } else {
+      addNumber(row, index, whole: whole, scale: scale, proves: .point)
     }
     return true
   }
@@ -169,6 +209,9 @@ extension ColumnProfile {
       return
     }
     let text = row[index].copied()
+    let groups = text.split(separator: .point)
+    let isAddress = groups.count == 4 && groups.allSatisfy { UInt8($0.text) != nil }
+    if isAddress, row.options.decimalMark != .comma { return }
     let (point, comma) = (BigDecimal(text), BigDecimal(text, mark: .comma))
     guard let number = point ?? comma else { return }
     hasBareExponent = hasBareExponent || !row.isLiteral(index) && row[index].hasBareExponent

@@ -1,5 +1,4 @@
 import ArgumentParser
-import CycladesJobs
 import CycladesMapReduce
 import CycladesReplication
 import CycladesTransport

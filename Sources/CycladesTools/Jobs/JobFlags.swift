@@ -1,5 +1,4 @@
 import ArgumentParser
-import CycladesJobs
 import CycladesMapReduce
 
 /// The options of every job.

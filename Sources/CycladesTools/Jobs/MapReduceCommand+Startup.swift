@@ -1,5 +1,4 @@
 package import ArgumentParser
-import CycladesJobs
 import CycladesMapReduce
 import Logging
 

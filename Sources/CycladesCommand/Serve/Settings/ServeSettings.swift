@@ -1,4 +1,4 @@
-import CycladesJobs
+import CycladesMapReduce
 import CycladesSupport
 import CycladesTools
 import ArgumentParser

@@ -26,7 +26,9 @@ package enum PipePhase: String, CaseIterable, Sendable {
         return task
       }
     }
-    guard !whole.isHidden else { throw MapReduceError(.usage, "'\(job)' cannot run as a pipe") }
+    guard !whole.isHidden, !whole.readsSecondTable else {
+      throw MapReduceError(.usage, "'\(job)' cannot run as a pipe")
+    }
     var jobs = jobs
     jobs.add(code)
     return jobs

@@ -138,8 +138,19 @@ private final class EdgeMapper: BatchMapper {
     let row = batch.row
     let ends = row.request.columns.map(batch.index)
     ends.forEach(batch.requireCells)
+    // Stored numbers of different types print differently, as 1 and 1.0 do.
+    let types = row.request.columns.map { row.request.profile[$0] }
+    let areUnlike =
+      types[0].stored != types[1].stored || types.contains { $0.isWidened || $0.isMixed }
+    let fractional = ends.filter {
+      areUnlike && [.float, .decimal].contains(batch.types[$0]?.kind)
+    }
     var pairs = PairWriter(work)
     batch.visit(0..<batch.rows.count) { _ in
+      for index in fractional {
+        guard let number = BigDecimal(row[index].copied()) else { continue }
+        try row.replace(index) { $0.append(number.trimmed.description) }
+      }
       for index in ends where row[index].isEmpty { throw row.fault(index, "is not a page") }
       pairs.add(row[ends[0]], row[ends[1]])
       pairs.add(row[ends[1]], RawSpan())

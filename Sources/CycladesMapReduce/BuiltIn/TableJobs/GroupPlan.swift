@@ -96,7 +96,13 @@ struct GroupPlan {
     let isTyped =
       table.nativeType(of: name) != nil
       || table.output.isJSON && table.profile.isTyped && table.types[name] == nil
-    keys.append(Key(name: name, type: type) { copy.read($0, keepsLiterals: isTyped) })
+    // CSV writes null as the empty string, so they are one group.
+    let hasNull = table.output.isJSON
+    keys.append(
+      Key(name: name, type: type) {
+        let column = copy.read($0, keepsLiterals: isTyped)
+        return hasNull || !column.mayHaveNulls ? column : $0.text($0.index(name))
+      })
   }
 
   private mutating func addKey(_ term: ColumnTerm, _ unit: DateUnit, _ table: TableRequest) throws {

@@ -26,7 +26,7 @@ internal import CCycladesRows
     key = PackedFields(fields)
     taggedKeys = (0..<CYC_JOIN_DONE).map { PackedFields(fields + [.tag($0)]) }
     values = plan.columns.map { PackedFields(readsValues ? $0.map { .value($0.type) } : []) }
-    formsLeft = Array(repeating: readsValues && plan.checksForms ? 10_000 : 0, count: 2)
+    formsLeft = Array(repeating: readsValues && !plan.formKeys.isEmpty ? 10_000 : 0, count: 2)
     smallTable = broadcast.last.map(Int.init)
     guard let smallTable else { return }
     unsafe small = cyc_join_create(broadcast, broadcast.count - 1, smallTable == 0)
@@ -43,12 +43,7 @@ internal import CCycladesRows
     let (rows, side) = (batch.rows, batch.row.table)
     let isLeft = side == 0
     let names = plan.tables[side].columns
-    let keys = plan.keyTypes.enumerated().map { index, type in
-      let name = names[index]
-      if plan.areStored(index), let exact = batch.exactFloats(name, as: type) { return exact }
-      return plan.tables[side].givenKind(of: name) == nil && !type.isString
-        ? batch.lenientValues(name, as: type) : batch.keys(name, as: type)
-    }
+    let keys = names.indices.map { read(key: $0, batch) }
     let present = zip(keys, names).map(batch.withoutMissing)
     for column in present where !isLeft { rows.keep(nulls: false, of: column) }
     let value = values[side]
@@ -70,8 +65,29 @@ internal import CCycladesRows
       if isLeft { work.memory.count(TableJoin.unmatched.index, Int(dropped)) }
     }
     try emit(keys, isLeft ? CYC_JOIN_LEFT : CYC_JOIN_RIGHT, value, rows)
-    if formsLeft[side] > 0 { try emitForms(batch, names.map(batch.index)) }
+    if formsLeft[side] > 0 { try emitForms(batch, keys, names.map(batch.index)) }
     for row in keyless { rows.setLive(row, true) }
+  }
+
+  private func read(key: Int, _ batch: TableBatch) -> Column {
+    let (row, type) = (batch.row, plan.keyTypes[key])
+    let table = plan.tables[row.table]
+    let name = table.columns[key]
+    let index = batch.index(name)
+    if plan.areStored(key), let exact = batch.exactFloats(name, as: type) { return exact }
+    if let spelling = plan.spelling(ofKey: key, side: row.table) {
+      return batch.text(index, in: spelling)
+    }
+    guard !type.isString, table.types[name] == nil, table.nativeType(of: name)?.isString ?? true
+    else { return batch.keys(name, as: type) }
+    // The first rows have no codes such as 007, or the key would be text.
+    if type == .number, !table.profile.isComplete, !table.folderColumns.contains(name) {
+      batch.visit(batch.find(.code, in: index)) { _ in
+        guard row[index].isPadded || row[index].hasBareExponent else { return }
+        throw row.fault(index, "may be a code", .unproven)
+      }
+    }
+    return batch.lenientValues(name, as: type)
   }
 
   private func emit(_ keys: [Column], _ tag: UInt8, _ value: PackedFields, _ rows: Batch) throws {
@@ -83,14 +99,16 @@ internal import CCycladesRows
   ///
   /// A key that is not in canonical form is sent to the key that is, where the reducer sees all its
   /// forms. A task sends only so many, which are all where such keys are rare.
-  private func emitForms(_ batch: TableBatch, _ cells: [Int]) throws {
+  private func emitForms(_ batch: TableBatch, _ keys: [Column], _ cells: [Int]) throws {
     let row = batch.row
-    let some = Array(
-      Set(cells.flatMap { batch.find(.variant, in: $0) }).sorted().prefix(formsLeft[row.table]))
+    let variants = Set(plan.formKeys.flatMap { batch.find(.variant, in: cells[$0]) })
+    let some = Array(variants.sorted().prefix(formsLeft[row.table]))
     guard !some.isEmpty else { return }
     formsLeft[row.table] -= some.count
-    let canonical = cells.map { index in
-      batch.text(index, editing: some) {
+    var canonical = keys
+    for key in plan.formKeys {
+      let index = cells[key]
+      canonical[key] = batch.text(index, editing: some) {
         let text = row[index].copied()
         let date = row.rules(index).dates.read(row[index])
         let number = CellText.isNumber(text) ? (try? row.number(index)) ?? BigDecimal(text) : nil

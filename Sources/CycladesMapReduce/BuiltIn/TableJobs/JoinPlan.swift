@@ -27,12 +27,22 @@ struct JoinPlan {
     keyTypes = try left.columns.indices.map(keyType)
   }
 
-  /// Whether keys may differ only in form: they match as text, and are not all stored strings.
-  var checksForms: Bool {
-    keyTypes.allSatisfy { $0 == .text }
-      && tables.contains { table in
-        table.columns.contains { table.nativeType(of: $0)?.isString != true }
-      }
+  /// The keys that may differ only in form: they match as text, and are not stored strings on both
+  /// sides.
+  var formKeys: [Int] {
+    keyTypes.indices.filter { key in
+      keyTypes[key] == .text
+        && tables.contains { $0.nativeType(of: $0.columns[key])?.isString != true }
+    }
+  }
+
+  /// How the text of one side's key is rewritten to match the other side.
+  func spelling(ofKey key: Int, side: Int) -> TableBatch.Spelling? {
+    guard keyTypes[key].isString else { return nil }
+    let stored = tables.map { $0.nativeType(of: $0.columns[key]) }
+    if stored[1 - side]?.isUUID == true, stored[side]?.isUUID != true { return .lowercased }
+    let meetsText = stored[side]?.kind == .text && stored[1 - side] == nil
+    return meetsText && !tables[side].options.isVerbatim ? .composed : nil
   }
 
   /// Whether both tables store a key as numbers.
@@ -47,9 +57,15 @@ struct JoinPlan {
     if let side = types.firstIndex(where: \.isString), !types[1 - side].isString {
       // The type of one side decides for text of the other, unless that is strings or codes.
       let type = types[1 - side]
-      let profile = tables[side].profile[names[side]]
-      let areCodes = type.columnKind == .number && (profile.hasPadded || profile.hasBareExponent)
-      guard tables[side].givenKind(of: names[side]) == nil, !areCodes else { return .text }
+      let (table, name) = (tables[side], names[side])
+      let profile = table.profile[name]
+      // Hive pads the numbers in the names of folders, as in month=01.
+      let isPadded = profile.hasPadded && !table.folderColumns.contains(name)
+      let areCodes = type.columnKind == .number && (isPadded || profile.hasBareExponent)
+      let isDeclared = tables[1 - side].types[names[1 - side]] != nil
+      guard table.types[name] == nil, table.givenKind(of: name) == nil || isDeclared, !areCodes
+      else { return .text }
+      if type.isClock { return StoredType(kind: type.kind, scale: 9) }
       return type.columnKind == .number
         ? .number
         : type.columnKind == .date ? .instant(beside: types) : type == .boolean ? type : .text

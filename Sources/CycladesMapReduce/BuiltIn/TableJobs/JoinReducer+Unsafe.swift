@@ -26,6 +26,7 @@ import Glibc
   /// The other forms that this key has in the right table.
   @safe @exclusivity(unchecked) private var forms: Set<[UInt8]> = []
   private var hasWarned = false
+  private let keyTypes: [StoredType]
 
   private enum Matches: Equatable {
     case nulls
@@ -37,6 +38,7 @@ import Glibc
     let rows = setup.writer(plan.columns.joined().map(\.output))
     lines = rows.isParquet ? nil : JoinLineWriter(plan, rows)
     broadcast = setup.broadcast
+    keyTypes = plan.keyTypes
     isLeftSmall = broadcast.last == 0
     writer = BatchWriter(copying: plan.columns[0] + plan.columns[1])
     nulls = plan.keepsUnmatched ? plan.columns[1].map { _ in 0 } : nil
@@ -146,13 +148,27 @@ import Glibc
     unsafe Array(UnsafeBufferPointer(start: key.bytes, count: key.length))
   }
 
+  /// The fields of a packed key that are text.
+  private func texts(ofKey key: [UInt8]) -> [ArraySlice<UInt8>] {
+    let padded = key + repeatElement(0, count: ByteWriter.slack)
+    var start = 0
+    return keyTypes.compactMap { type in
+      let length = PackedFields([.key(type)]).length(
+        in: padded.rawSpan.extracting(droppingFirst: start))
+      defer { start += length }
+      return type == .text ? key[start..<start + length - 1] : nil
+    }
+  }
+
   /// Warns if the right table has this left key only in other forms.
   private func check(_ form: [UInt8], _ memory: PairMemory) {
     guard !hasWarned else { return }
     let others = right.isEmpty && !isMatched ? forms : forms.union([canonical])
     guard !others.contains(form), let other = others.min(by: { $0.lexicographicallyPrecedes($1) })
     else { return }
-    let keys = [form, other].map { $0.dropLast().map { $0 <= 1 ? .comma : $0 }.excerpt() }
+    let keys = [form, other].map {
+      texts(ofKey: $0).joined(separator: [.comma]).map(\.self).excerpt()
+    }
     memory.warn(
       "the left key \(keys[0]) and the right key \(keys[1]) differ only in form, and do not "
         + "match; --type makes numbers and dates match by value")

@@ -28,6 +28,13 @@ extension Condition {
       return text
     }
     guard table.nativeType(of: name) != nil else { return try guessedConstant(name, table) }
+    // Who asks for the release 1.10 does not mean 1.1.
+    let hasTrailingZero = value.contains(".") && value.hasSuffix("0")
+    if quote == nil, let number, number.isFinite, table.spelledKind(of: name) == .number,
+      try !isEquality || !hasTrailingZero && !isCode(among: table.profile[name], table)
+    {
+      return .constant(Constant(number), .number)
+    }
     // Asking whether strings are before a date asks for the dates that they spell.
     if type.isString, !isEquality, quote == nil, table.types[name] == nil, number == nil,
       let date = try date(name, table)
@@ -47,7 +54,11 @@ extension Condition {
   private func commonType(_ name: String, _ other: String, _ table: TableRequest) throws
     -> StoredType
   {
-    let kinds = try [name, other].compactMap(table.kind)
+    var kinds = try [name, other].compactMap(table.kind)
+    let spelled = zip([name, other], kinds).map { table.spelledKind(of: $0) ?? $1 }
+    if kinds.count == 2, spelled[0] == spelled[1], !isEquality || kinds[0] != kinds[1] {
+      kinds = spelled
+    }
     let types = try [name, other].map { try table.keyType(of: $0) }
     var names = kinds.map(\.plural)
     if Set(kinds).count <= 1 {
@@ -81,14 +92,14 @@ extension Condition {
     switch type.kind {
     case .text, .binary:
       try checkTextOrder(name, table)
-      return Constant(text: Array(value.utf8))
+      return Constant(text: Array((type.isUUID ? value.lowercased() : value).utf8))
     case .boolean:
       if let truth = CellText.boolean(value) {
         return Constant(BigDecimal(truth ? 1 : 0, scale: 0))
       }
       form = "true or false"
     case .time, .duration:
-      if let seconds { return Constant(seconds) }
+      if let seconds = BigDecimal(clock: bytes) { return Constant(seconds) }
       form = "HH:MM or HH:MM:SS"
     case .date, .timestamp:
       if let number, !number.isFinite { return .infiniteInstant(isNegative: number.isNegative) }
@@ -100,22 +111,6 @@ extension Condition {
     throw refusal(
       "column \"\(name)\" has the type \(type), but \(bytes.excerpt()) is neither \(form) nor a "
         + "column")
-  }
-
-  /// The value as a time of day or a duration.
-  private var seconds: BigDecimal? {
-    let isNegative = value.hasPrefix("-")
-    let parts = bytes.dropFirst(isNegative ? 1 : 0)
-      .split(separator: UInt8(ascii: ":"), omittingEmptySubsequences: false)
-    guard (2...3).contains(parts.count) else { return nil }
-    var total = BigDecimal(0, scale: 0)
-    for (part, unit) in zip(parts, [3600, 60, 1] as [Int128]) {
-      guard part.allSatisfy({ $0.isDigit || $0 == .point && unit == 1 }),
-        let number = BigDecimal(Array(part)), unit == 3600 || number.double < 60
-      else { return nil }
-      total = total + number * BigDecimal(isNegative ? -unit : unit, scale: 0)
-    }
-    return total
   }
 
   // MARK: Text

@@ -11,6 +11,8 @@ struct RowFilter {
   /// Whether the comparison rests on a guess about the column, which each row must confirm.
   private let isGuessed: Bool
   private let checksTextOrder: Bool
+  /// Whether stored strings are tested for a number. Those that spell none differ from it.
+  private let isLenient: Bool
   /// Whether the files store the column in the kind of type that is compared.
   private let isNative: Bool
 
@@ -21,7 +23,8 @@ struct RowFilter {
     name = table.terms[entry][0].names[0]
     let other = table.terms[entry + 1].first?.names[0]
     operand = try condition.operand(for: name, other: other, table)
-    isGuessed = table.givenKind(of: name) == nil
+    isLenient = condition.isEquality && table.spelledKind(of: name) == .number
+    isGuessed = table.givenKind(of: name) == nil || isLenient
     let native = table.nativeType(of: name)
     let areStored = native != nil && other.flatMap { table.nativeType(of: $0) } != nil
     checksTextOrder =
@@ -34,7 +37,7 @@ struct RowFilter {
     }
     let isQuantity = type.columnKind == .number || type.kind == .duration
     passes =
-      condition.passes == [.less, .greater] && !isQuantity
+      condition.passes == [.less, .greater] && (!isQuantity || isLenient)
       ? [.less, .greater, .unknown] : condition.passes
     isNative = native?.isString == type.isString
   }
@@ -64,7 +67,10 @@ struct RowFilter {
   {
     let index = batch.index(name)
     if type == .number {
-      let numbers = batch.numbers(index, advice: " (\(Condition.quoteAdvice))")
+      let numbers =
+        isLenient
+        ? batch.lenientValues(name, as: type)
+        : batch.numbers(index, advice: " (\(Condition.quoteAdvice))")
       if isGuessed, condition.isEquality { checkCodes(numbers, constant, batch) }
       return numbers
     }

@@ -41,6 +41,10 @@ extension TableGroupBy: TableJob {
     }
   }
 
+  func folderFilter(_ options: TableOptions) throws -> FolderFilter? {
+    FolderFilter(try filters.map(Condition.init), options)
+  }
+
   func task(_ setup: JobSetup) throws -> TaskCode {
     let plan = try GroupPlan(self, setup.tables[0])
     let reducer = try GroupReducer(plan, writesEmpty: by.isEmpty && setup.partitions == 1)

@@ -30,6 +30,9 @@ protocol TableJob: JobStep {
   func task(_ setup: JobSetup) throws -> TaskCode
   /// See `JobCode.broadcast`.
   func broadcast(_ setup: JobSetup, _ files: [InputFile], memoryBytes: Int) throws -> [UInt8]
+  func folderFilter(_ options: TableOptions) throws -> FolderFilter?
+  /// See `JobCode.outputBytes`.
+  func outputBytes(_ setup: JobSetup, _ files: [InputFile]) throws -> Int
 }
 
 extension TableJob {
@@ -38,6 +41,8 @@ extension TableJob {
   static var counters: [JobCounter] { [] }
   static var rowFormat: TableOutput.Format? { .csv }
   func broadcast(_: JobSetup, _: [InputFile], memoryBytes: Int) -> [UInt8] { [] }
+  func folderFilter(_: TableOptions) -> FolderFilter? { nil }
+  func outputBytes(_: JobSetup, _: [InputFile]) -> Int { 0 }
 }
 
 extension JobCode {
@@ -45,14 +50,10 @@ extension JobCode {
     self.init(name: Job.name) { try Job(arguments: $0.arguments).task($0) }
     tables = { try Job(arguments: $0).tables }
     broadcast = { try Job(arguments: $0.arguments).broadcast($0, $1, memoryBytes: $2) }
+    folderFilter = { try Job(arguments: $0).folderFilter($1) }
+    outputBytes = { try Job(arguments: $0.arguments).outputBytes($0, $1) }
     (order, ignoresOrder, counters, rowFormat) = (
       Job.order, Job.ignoresOrder, Job.counters, Job.rowFormat
     )
-  }
-}
-
-extension JobSetup {
-  func writer(_ columns: [OutputColumn]) -> RowWriter {
-    RowWriter(tableOutput ?? TableOutput(.csv), columns: columns)
   }
 }

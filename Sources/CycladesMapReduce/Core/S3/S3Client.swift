@@ -128,14 +128,22 @@ final class S3Client {
 
   /// The objects whose keys have a prefix, in byte order, without the markers of folders.
   func list(_ bucket: S3Path, prefix: String) throws -> [Object] {
-    let entries = try pages(
-      bucket, ["list-type": "2", "prefix": prefix], of: "Contents",
-      next: ["continuation-token": "NextContinuationToken"])
-    return entries.map {
+    try children(bucket, prefix: prefix, areDirect: false).objects
+  }
+
+  /// The objects that have a prefix, and the folders in place of those that lie deeper.
+  func children(_ bucket: S3Path, prefix: String, areDirect: Bool = true) throws -> (
+    objects: [Object], folders: [String]
+  ) {
+    var query = ["list-type": "2", "prefix": prefix]
+    if areDirect { query["delimiter"] = "/" }
+    let all = try pages(bucket, query, next: ["continuation-token": "NextContinuationToken"])
+    let objects = all.flatMap { $0.elements("Contents") }.map {
       Object(key: $0["Key"] ?? "", byteCount: Int($0["Size"] ?? "") ?? 0, tag: $0["ETag"] ?? "")
     }.filter { !$0.key.hasSuffix("/") }.sorted {
       $0.key.utf8.lexicographicallyPrecedes($1.key.utf8)
     }
+    return (objects, all.flatMap { $0.elements("CommonPrefixes") }.compactMap { $0["Prefix"] })
   }
 
   /// The first keys that have a prefix; none if the credentials may not list it.
@@ -149,20 +157,20 @@ final class S3Client {
   /// The unfinished multipart uploads whose keys have a prefix.
   func uploads(_ bucket: S3Path, prefix: String) throws -> [(key: String, id: String)] {
     try pages(
-      bucket, ["uploads": "", "prefix": prefix], of: "Upload",
+      bucket, ["uploads": "", "prefix": prefix],
       next: ["key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker"]
-    ).map { ($0["Key"] ?? "", $0["UploadId"] ?? "") }
+    ).flatMap { $0.elements("Upload") }.map { ($0["Key"] ?? "", $0["UploadId"] ?? "") }
   }
 
   /// `next` maps the parameters that ask for the next page to the elements that have their values.
   private func pages(
-    _ bucket: S3Path, _ first: [String: String], of name: String, next: [String: String]
+    _ bucket: S3Path, _ first: [String: String], next: [String: String]
   ) throws -> [S3Document] {
-    var (query, entries) = (first, [S3Document]())
+    var (query, pages) = (first, [S3Document]())
     while true {
       let page = try request("GET", bucket.with(key: ""), query: query).xml
-      entries += page.elements(name)
-      guard page["IsTruncated"] == "true" else { return entries }
+      pages.append(page)
+      guard page["IsTruncated"] == "true" else { return pages }
       let before = query
       for (parameter, element) in next { query[parameter] = page[element] ?? query[parameter] }
       guard query != before else {

@@ -1,4 +1,4 @@
-import CycladesJobs
+import CycladesMapReduce
 import CycladesOperations
 import CycladesReplication
 import CycladesTransport

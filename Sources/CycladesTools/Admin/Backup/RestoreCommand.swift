@@ -1,4 +1,4 @@
-import CycladesJobs
+import CycladesMapReduce
 import ArgumentParser
 import CycladesClient
 import CycladesOperations

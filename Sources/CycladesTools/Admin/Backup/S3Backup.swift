@@ -1,4 +1,3 @@
-import CycladesJobs
 import CycladesMapReduce
 import CycladesOperations
 import FoundationEssentials

@@ -1,4 +1,4 @@
-import CycladesJobs
+import CycladesMapReduce
 import Synchronization
 
 /// The changes that a server has sent and that are not yet applied.

@@ -1,4 +1,4 @@
-import CycladesJobs
+import CycladesMapReduce
 import CycladesReplication
 import CycladesClient
 import CycladesStore

@@ -1,4 +1,4 @@
-import CycladesJobs
+import CycladesMapReduce
 import FoundationEssentials
 
 /// A file in `TMPDIR` without a name, which is gone when the process ends.

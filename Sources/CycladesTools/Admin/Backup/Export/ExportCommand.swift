@@ -1,5 +1,5 @@
 import ArgumentParser
-import CycladesJobs
+import CycladesMapReduce
 import CycladesOperations
 import CycladesReplication
 import Glibc

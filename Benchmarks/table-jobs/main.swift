@@ -1,0 +1,14 @@
+import CycladesMapReduce
+
+// The Swift jobs that `make bench` compares with the built-in ones, DuckDB and Polars.
+
+var jobs = JobRegistry()
+jobs.register(PlainSum.self)
+jobs.register(CombinedSum.self)
+jobs.register(BatchSum.self)
+jobs.register(Sessions.self)
+jobs.register(MacroSessions.self)
+jobs.register(Purchases.self)
+jobs.register(Links.self)
+jobs.register(Rank.self)
+await JobProgram.run(jobs: jobs)

@@ -1,0 +1,62 @@
+"""Runs random jobs with the last release and with this build. Each difference must be a listed correction."""
+
+import os
+import shlex
+import shutil
+import subprocess
+from pathlib import Path
+
+import duckdb
+import pyarrow.parquet as pq
+from support import CYCLADES, JobTest
+from typed_tables import Case
+
+RELEASE = Path(os.environ["RELEASE"]).resolve()
+
+
+def rows(case, program):
+    """The rows of all parts in order, or None if the job fails."""
+    env = {name: value for name, value in os.environ.items() if program == CYCLADES or name != "CYCLADES_PARQUET"}
+    command = [program, "mapreduce", *case.flags]
+    if subprocess.run(command, cwd=case.folder.parent, env=env, capture_output=True, timeout=600, check=False).returncode:
+        return None
+    parts = sorted((case.folder / "out").glob("part-*"))
+    if case.output == "parquet":
+        # As text, because NaN differs from itself.
+        tables = [pq.read_table(part) for part in parts]
+        return [str(tables[0].schema), *(repr(list(row)) for table in tables for row in zip(*table.columns, strict=True))]
+    header = case.output == "csv"
+    return [line for index, part in enumerate(parts) for line in part.read_bytes().splitlines()[header and index > 0 :]]
+
+
+def is_null_key_merged(case, old, new):
+    """In CSV, null and the empty string were two groups with the same key."""
+    return case.job == "groupby" and case.output == "csv" and case.is_stored and len(new) < len(old)
+
+
+def is_text_key_reordered(case, old, new):
+    """In CSV, a null key now sorts as the empty string that it is written as."""
+    return case.job == "groupby" and case.output == "csv" and case.is_stored and sorted(old) == sorted(new)
+
+
+# CHANGELOG.md has each of them. A job that the release refused may also succeed now.
+CORRECTIONS = [is_null_key_merged, is_text_key_reordered]
+
+
+class LastRelease(JobTest):
+    def test_random_jobs(self):
+        database = self.enterContext(duckdb.connect())
+        first, count = int(os.environ.get("TABLE_FIRST_SEED", "0")), int(os.environ.get("TABLE_SEEDS", "200"))
+        compared = 0
+        for seed in range(first, first + count):
+            case = Case(seed, self.folder / str(seed), database)
+            case.folder.mkdir(exist_ok=True)
+            case.prepare()
+            old, new = rows(case, RELEASE), rows(case, CYCLADES)
+            with self.subTest(seed=seed, command=shlex.join(case.flags)):
+                self.assertIsNotNone(new)
+                if old is not None and not any(correction(case, old, new) for correction in CORRECTIONS if old != new):
+                    compared += 1
+                    self.assertEqual(new, old)
+            shutil.rmtree(case.folder)
+        self.assertGreater(compared, count * 0.8)
