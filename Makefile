@@ -191,7 +191,7 @@ long-tests: built-all-tests ## Run Tests/Runner/nightly.txt, the job coordinator
 	  --filter '$(NIGHTLY_TESTS)' --filter ShapeTests --filter MapReduceTests.CoordinatorTests --skip '$(APP_SEEDS)'
 	CYCLADES_IO=epoll python3 Tests/Runner/run.py $(TEST_EXECUTABLE) --filter ServerTests/ClusterTests $(ARGS)
 
-APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls|rollouts|drains)|backupsUnderFaults|aMinorityStopsNothing|$\
+APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls|rollouts|drains|storage)|backupsUnderFaults|aMinorityStopsNothing|$\
   NightlyTests/(changesAreHonest|nodesJoinAndLeaveUnderFaults|nodesFoundJoinAndHeal)
 
 .PHONY: simulate-apps
@@ -324,6 +324,10 @@ fuzz-shuffle: setup ## Fuzz MapReduce's decoders of files and shuffle data for F
 .PHONY: fuzz-columns
 fuzz-columns: setup ## Fuzz the loops of jobs on tables for FUZZ_SECONDS.
 	Tests/Fuzz/columns.sh $(FUZZ_SECONDS)
+
+.PHONY: fuzz-runs
+fuzz-runs: setup ## Fuzz the blocks, filters and merges of sorted runs for FUZZ_SECONDS.
+	Tests/Fuzz/runs.sh $(FUZZ_SECONDS)
 
 SIMULATE = .build/release/cyclades simulate --first $(FIRST_SEED)
 
@@ -592,11 +596,11 @@ fuzz-commands: setup ## Fuzz all commands on data, with sanitizers, for FUZZ_SEC
 	Tests/Fuzz/commands.sh $(FUZZ_SECONDS)
 
 .PHONY: fuzz
-ifneq ($(filter $(NAME),ring shuffle columns client wire step store commands),)
+ifneq ($(filter $(NAME),ring shuffle columns runs client wire step store commands),)
 fuzz:
 	@$(call run,fuzz-$(NAME))
 else
-fuzz: fuzz-ring fuzz-shuffle fuzz-columns fuzz-client fuzz-wire fuzz-step fuzz-store ## Run the fuzzers; or ARGS=ring, shuffle, columns, client, wire, step, store, or commands (not run otherwise).
+fuzz: fuzz-ring fuzz-shuffle fuzz-columns fuzz-runs fuzz-client fuzz-wire fuzz-step fuzz-store ## Run the fuzzers; or ARGS=ring, shuffle, columns, runs, client, wire, step, store, or commands (not run otherwise).
 endif
 
 .PHONY: sanitize
@@ -634,7 +638,8 @@ built-nio: setup
 
 # The programs of each part of `make bench`. With ARGS="--only PART", only those are built.
 PARTS := latency:store-latency ring:bench-ring transport:bench-transport paxos:paxos-raw paxos:paxos-replica \
-  ladder:ladder propose:ladder actors:ladder state:large-state backup:actor-backup client:store-client typed:table-jobs
+  ladder:ladder propose:ladder actors:ladder state:large-state backup:actor-backup cold:cold-actors \
+  client:store-client typed:table-jobs
 WANTED := $(if $(filter --only%,$(ARGS)),$(filter $(addsuffix :%,$(subst =, ,$(ARGS))),$(PARTS)),$(PARTS))
 PROGRAMS := $(sort $(foreach part,$(WANTED),$(lastword $(subst :, ,$(part)))))
 

@@ -183,6 +183,7 @@ let package = Package(
       [.define("CYCLADES_TLS", .when(traits: ["TLS"]))]),
     core("Ring", ["CCycladesXXHash"]),
     core("Wire", ["CCycladesXXHash"]),
+    core("Runs", ["CCycladesXXHash"]),
     core("RESP"),
     core("Table", ["CCycladesXXHash"]),
     core("Shuffle", ["CCycladesXXHash"]),
@@ -228,8 +229,8 @@ let package = Package(
     library(
       "CycladesReplication",
       [
-        "CycladesStateMachine", "CycladesTransport", "CycladesPaxos", "CCycladesWire", logging,
-        deque, lifecycle,
+        "CycladesStateMachine", "CycladesTransport", "CycladesPaxos", "CCycladesWire",
+        "CCycladesRuns", logging, deque, lifecycle,
       ]),
     library(
       "CycladesOperations",
@@ -354,8 +355,9 @@ let package = Package(
     tests(
       "CycladesActors",
       [
-        "CycladesActorTesting", "CycladesState", "CycladesSupport", "CycladesTransport", logging,
-        metrics, metricsTestKit, tracing, inMemoryTracing,
+        "CycladesActorTesting", "CycladesPaxos", "CycladesReplication", "CycladesState",
+        "CycladesSupport", "CycladesTransport", logging, metrics, metricsTestKit, tracing,
+        inMemoryTracing,
       ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),
     tests(
@@ -454,6 +456,7 @@ if extras.contains("benchmarks") {
     module("Benchmarks/FastCodableMacro", ["CycladesState"], macro),
     module("Benchmarks/Measure"),
     program("Benchmarks/actor-backup", ["CycladesActors", logging]),
+    program("Benchmarks/cold-actors", ["CycladesActors", logging]),
     program("Benchmarks/bench-ring", ["CRivals", "Measure", "CycladesRing"]),
     program(
       "Benchmarks/bench-transport",

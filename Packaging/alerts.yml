@@ -131,6 +131,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot read {{ $value }} states or timers"
           description: The status names them. Deploy a release that reads them, or delete those actors.
+      - alert: CycladesActorRunsDamaged
+        expr: cyclades_actor_runs_damaged > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair {{ $value }} files of actors"
+          description: Bring back another replica of their shards, or restore from a backup.
       - alert: CycladesActorTypeUnknown
         expr: cyclades_actor_types_unknown > 0
         for: 5m

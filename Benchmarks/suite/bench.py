@@ -12,6 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import backup_part
+import cold_part
 import ladder_part
 import library_parts
 import report
@@ -47,6 +48,7 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "ladder": (ladder_part.measure, "One update at each layer, on three durable nodes; CPU time includes the callers."),
     "state": (swift_parts.large_states, "Three replicas of 200-byte Codable records take a snapshot each, under writes."),
     "backup": (backup_part.measure, "Three nodes with 32 shards of actors are backed up, under writes from 16 tasks."),
+    "cold": (cold_part.measure, "Actors of 1 KB on three nodes with a `memoryBytesMax` of 256 MiB; Zipf writes by 48 callers."),
     "client": (library_parts.client, "800 commands in flight to one node: 800 tasks, or 50 pipelines of 16."),
     "mapreduce": (
         library_parts.mapreduce,
@@ -97,6 +99,9 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--pairs", "--rounds", type=positive(int), default=5, help="turns of each server (%(default)s)")
     parser.add_argument("--seconds", type=positive(float), default=0.4, help="average length of a turn (%(default)s)")
     parser.add_argument("--restart-keys", type=positive(int), default=10_000_000, metavar="COUNT", help="(%(default)s)")
+    parser.add_argument(
+        "--cold-actors", type=positive(int), nargs="+", default=cold_part.SIZES, metavar="COUNT", help="%(default)s"
+    )
     parser.add_argument("--commands", type=positive(int), help="about how many commands a turn of the ladder has")
     parser.add_argument("--baseline", type=Path, metavar="PATH", help="another cyclades, for the part tables")
     parser.add_argument("--baseline-client", type=Path, metavar="PATH", help="a store-client of another build")
@@ -147,6 +152,7 @@ def measure(options: argparse.Namespace) -> Run:
             options.ladder.resolve(),
             {name: RUNGS[name].resized(options.keys, options.callers) for names in options.rungs for name in names},
             distinct(options.scenarios),
+            sorted(options.cold_actors),
         )
         run, started, parts = Run(context(setup, options.machine), [], []), time.monotonic(), distinct(options.only)
         if ladder_part.PART in parts:
@@ -156,7 +162,7 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            judged = (store_parts, scaling_part, swift_parts, swift_jobs_part, ladder_part, tables_part, backup_part)
+            judged = (store_parts, scaling_part, swift_parts, swift_jobs_part, ladder_part, tables_part, backup_part, cold_part)
             run.targets = [one for part in judged for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())

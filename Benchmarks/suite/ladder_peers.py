@@ -133,7 +133,7 @@ class Valkey(Database):
 class PostgreSQL(Database):
     """A prepared UPDATE from pgbench, over TCP."""
 
-    def __init__(self, cleanup: contextlib.ExitStack, scratch: Path) -> None:
+    def __init__(self, cleanup: contextlib.ExitStack, scratch: Path, *settings: str) -> None:
         self._programs = self._find_programs()
         self.name = "PostgreSQL " + re.findall(r"\d+", output_of(self._programs / "postgres", "--version"))[0]
         # PostgreSQL refuses to run as root, and another user may be unable to enter `scratch`.
@@ -163,12 +163,19 @@ class PostgreSQL(Database):
         initdb = _Child(cleanup, [self._programs / "initdb", *flags], signal.SIGTERM, **options)
         if initdb.process.wait() != 0:
             raise initdb.failure()
-        flags = ["--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--fsync=on", "--synchronous_commit=on"]
-        # Unlike SIGKILL, SIGQUIT also ends its other processes and frees its shared memory.
-        self._server = _Child(cleanup, [self._programs / "postgres", *flags], signal.SIGQUIT, **options)
-        self._server.wait_until(lambda: subprocess.call([self._programs / "pg_isready", "-q"], **options) == 0)
+        self._options = options
+        self._settings = ["--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--fsync=on", *settings]
+        self._server = self._serve(cleanup, self._environment)
         self._sql = Dialogue(cleanup, self._programs / "psql", "-AXqt", "--set=ON_ERROR_STOP=1", env=self._environment)
         self._first_transaction = 0
+
+    def _serve(self, cleanup: contextlib.ExitStack, environment: Mapping[str, str]) -> _Child:
+        options: dict[str, Any] = self._options | {"env": environment}
+        command: list[object] = [self._programs / "postgres", "--synchronous_commit=on", *self._settings]
+        # Unlike SIGKILL, SIGQUIT also ends its other processes and frees its shared memory.
+        server = _Child(cleanup, command, signal.SIGQUIT, **options)
+        server.wait_until(lambda: subprocess.call([self._programs / "pg_isready", "-q"], **options) == 0)
+        return server
 
     @staticmethod
     def _find_programs() -> Path:

@@ -37,6 +37,8 @@ class Setup:
     rungs: Mapping[str, Rung] = field(default_factory=dict)
     # Of the part `scaling`; all if empty.
     scenarios: Sequence[str] = ()
+    # The sizes of the part `cold`.
+    cold_actors: Sequence[int] = ()
 
 
 @dataclass(frozen=True)

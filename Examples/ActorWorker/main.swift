@@ -167,6 +167,8 @@ if words[1] == "backlog" {
 
 var options = ActorOptions()
 options.shards = 8
+// So small that the accounts reach the runs.
+options.memoryBytesMax = 512 << 10
 
 if words[1] == "faulty" {
   let cluster = try await ActorCluster.start(configuration, actors: [Faulty.self], options: options)

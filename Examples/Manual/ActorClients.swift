@@ -29,6 +29,10 @@ enum ActorClients {
     }
   }
 
+  static func budget(_ options: inout ActorOptions) {
+    options.memoryBytesMax = 256 << 20
+  }
+
   static func limit(_ configuration: inout ReplicatedConfiguration) {
     configuration.storedBytesMax = 2 << 30
   }

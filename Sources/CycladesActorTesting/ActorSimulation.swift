@@ -2,6 +2,7 @@ public import CycladesActors
 import CycladesOperations
 import CycladesPaxos
 import CycladesReplicated
+import CycladesReplication
 import CycladesTesting
 import CycladesTransport
 
@@ -90,12 +91,14 @@ public final class ActorSimulation: @unchecked Sendable {
     restoringFrom backup: String?, next: Release? = nil, isPlanned: Bool = false,
     workload: @escaping @Sendable (ActorSimulation) async throws -> Void
   ) throws(Failure) {
-    let options = Release(actors, options: options).options
+    let options = Release(actors, options: options).options.shrinkingMemory(seed: seed)
     do {
       try ScratchFolder.with { folder in
         let nodes = try SimulatedNodes(
           ActorTypes(actors), options, seed, folder: folder, backup: backup,
-          next: next.map { (try ActorTypes($0.actors, $0.options), $0.options) },
+          next: next.map {
+            (try ActorTypes($0.actors, $0.options), $0.options.shrinkingMemory(seed: seed))
+          },
           isPlanned: isPlanned)
         defer { nodes.end() }
         try ActorSimulation(nodes, seed: seed).run(workload)
@@ -160,6 +163,16 @@ public final class ActorSimulation: @unchecked Sendable {
 
     func offload<Value>(_ body: @escaping @Sendable () throws -> Value) throws -> Value {
       try body()
+    }
+  }
+
+  /// Throws unless each leader's counts are those of the states that it has stored.
+  package func checkStoredSizes() async throws {
+    while true {
+      // Damage that is found now takes a moment to repair.
+      do { return try nodes.checkStoredSizes() } catch is RunError {
+        await sleep(for: .milliseconds(100))
+      }
     }
   }
 

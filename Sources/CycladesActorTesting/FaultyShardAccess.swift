@@ -1,6 +1,7 @@
 import CycladesActors
 import CycladesPaxos
 import CycladesReplicated
+import CycladesReplication
 import CycladesTransport
 
 /// Refuses writes, as a shard without a quorum or with a full disk does, and delays the upgrade of
@@ -37,6 +38,8 @@ final class FaultyShardAccess: ShardAccess {
 
   var lowestDeclaredVersion: Int? { base.lowestDeclaredVersion }
 
+  var runStatus: RunStatus? { isUpgraded() ? base.runStatus : nil }
+  func runCounters(of shard: UInt32) -> RunCounters { base.runCounters(of: shard) }
   func isTransferring(shard: UInt32) -> Bool { base.isTransferring(shard: shard) }
   func holdAppVersion(_ isHeld: Bool) { base.holdAppVersion(isHeld) }
   func leader(of shard: UInt32) -> NodeID? { base.leader(of: shard) }

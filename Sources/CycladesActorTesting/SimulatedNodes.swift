@@ -43,6 +43,7 @@ final class SimulatedNodes {
   /// Sorted by time, the latest first.
   private var timers: [(at: Instant, body: () throws -> Void)] = []
   private var failure: ReplicationError?
+  private var damagedNode: NodeID?
 
   static let founders: [NodeID] = [1, 2, 3]
   private static let hostCount = 5
@@ -63,6 +64,10 @@ final class SimulatedNodes {
     }
     for id in Self.founders { try boot(id) }
     schedule(after: .seconds(1), injectFault)
+    if !isPlanned, options.sealBytes != nil, seed % 4 == 1 {
+      damagedNode = Self.founders.randomElement(using: &random)
+      damageRuns(of: damagedNode!)
+    }
     if !isPlanned, Bool.random(using: &random) {
       let shard = UInt32.random(in: 0..<UInt32(options.shards), using: &random)
       schedule(after: duration(0..<4000)) { [unowned self] in
@@ -93,6 +98,14 @@ final class SimulatedNodes {
   /// Of each node and shard, while it leads.
   var terms: [UInt64?] {
     ids.flatMap { id in (0..<UInt32(options.shards)).map { nodes[id]!.shards.access.term(of: $0) } }
+  }
+
+  func checkStoredSizes() throws {
+    for access in ids.map({ nodes[$0]!.shards.access }) {
+      for shard in 0..<UInt32(options.shards) where access.term(of: shard) != nil {
+        try access.machine(of: shard)?.state.checkSizes()
+      }
+    }
   }
 
   // MARK: Time
@@ -131,7 +144,7 @@ final class SimulatedNodes {
     let shards = try SimulatedShardNode(
       id, ActorShard(), shards: options.shards, founders: Self.founders, in: world,
       directory: "\(folder)/\(id)", restoring: restore, appVersion: options.appVersion,
-      holdsAppVersion: rollout != nil, logger: logger
+      holdsAppVersion: rollout != nil, plantedBug: options.plantedHostBug, logger: logger
     ) { [weak self] in self?.failure = $0 }
     let access = FaultyShardAccess(shards.access) { [weak self] shard in
       guard let self, injectsFaults, !isPlanned else { return false }
@@ -142,6 +155,11 @@ final class SimulatedNodes {
     let cluster = ActorCluster(
       simulating: access, types, options, executor: executor, logger: logger)
     nodes[id] = (shards, cluster)
+    // A repair would otherwise hide it.
+    for shard in 0..<UInt32(options.shards)
+    where id != damagedNode && access.machine(of: shard)?.state.runs.damagedCount ?? 0 > 0 {
+      throw ReplicationError(.damagedLog, "node \(id) has lost a run of shard \(shard)")
+    }
     guard let rollout else { return }
     if rollout.isUpgraded(id) { upgradedClusters.append(cluster) }
     checkRelease(of: cluster, isStarting: true)
@@ -197,6 +215,15 @@ final class SimulatedNodes {
     .milliseconds(Int.random(in: milliseconds, using: &random))
   }
 
+  private func damageRuns(of id: NodeID) {
+    schedule(after: duration(500..<3000)) { [unowned self] in
+      guard injectsFaults else { return }
+      RunDamage.inject(in: "\(folder)/\(id)", using: &random)
+      healthyFrom[id] = .seconds(1 << 30)
+      damageRuns(of: id)
+    }
+  }
+
   private func injectFault() throws {
     guard injectsFaults else { return }
     if rollout != nil, Int.random(in: 0..<(isPlanned ? 8 : 2), using: &random) > 0, deploy() {
@@ -225,7 +252,7 @@ final class SimulatedNodes {
 
   private func endFault(of id: NodeID, after length: Duration, _ heal: @escaping () throws -> Void)
   {
-    healthyFrom[id] = elapsed + length
+    healthyFrom[id] = max(healthyFrom[id] ?? .zero, elapsed + length)
     schedule(after: length) { [unowned self] in
       try heal()
       hasFault = false

@@ -1,6 +1,6 @@
 import CycladesOperations
 import CycladesPaxos
-import CycladesReplication
+package import CycladesReplication
 public import CycladesState
 public import CycladesStateMachine
 import CycladesTransport
@@ -91,6 +91,21 @@ extension Replicated {
 }
 
 extension TypedMachine: AppMachine {}
+
+/// A built-in state that keeps a part of itself in runs, which its codec leaves out.
+package protocol RunOwner {
+  var runs: RunSet { get set }
+  static var fold: RunFold { get }
+}
+
+extension TypedMachine: RunMachine where State: RunOwner {
+  package var runs: RunSet {
+    get { state.runs }
+    set { amend { $0.runs = newValue } }
+  }
+
+  package var fold: RunFold { State.fold }
+}
 
 /// A `Replica` as the backend of a `Replicated`.
 struct ReplicaBackend: ReplicatedBackend {

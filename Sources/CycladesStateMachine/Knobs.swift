@@ -8,6 +8,8 @@ package struct Knobs: Sendable {
   package var snapshotPartBytes = 64 << 10
   /// From this size on, a state is freed before the snapshot that replaces it is loaded.
   package var unloadedBytesMin = 1 << 20
+  /// The time between two passes of the scrubber over the sorted runs.
+  package var runScrubSeconds: UInt64 = 6 * 3600
   /// How far the groups of a reactor together fetch missed entries ahead of the disk.
   package var fetchedBytesMax = 4 << 20
   /// The target size of a part of a split, which is one entry of the target's log.

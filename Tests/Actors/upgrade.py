@@ -4,7 +4,7 @@
 import argparse
 import subprocess
 
-from harness import Processes
+from harness import Processes, wait_for
 from processes import Bank
 
 
@@ -19,8 +19,10 @@ def upgrade(old, new, count):
             bank.kill(node)
             bank.await_transfers(count)
             bank.start(node, program)
-            bank.await_transfers(count)
-        # Each log now has entries of both releases.
+            if node < 3:
+                bank.await_transfers(count)
+        wait_for(lambda: list(processes.folder.glob("*/run-*")), "the first run")
+        # Some shards are still being converted, and each log has entries of both releases.
         for node in (1, 2, 3):
             bank.kill(node)
         for node in (1, 2, 3):

@@ -65,7 +65,8 @@ distributed actor DurableLog: DurableActor {
 
   var state = State()
 
-  distributed func count() -> Int { state.current.count }
+  /// Uses every entry, which decodes it.
+  distributed func count() -> Int { state.current.count { _ in true } }
   distributed func add(_ numbers: Range<Int>) { state.current += numbers.map(Counted.init) }
   distributed func freeze() throws { try cancelAllTimers() }
   distributed func close() throws { try delete() }

@@ -6,10 +6,7 @@ extension ActorShard: ActorRecordSource {
   package func write(to writer: inout ActorRecordWriter, effects: Effects.Stored?, shardCount: Int)
     throws
   {
-    try states.forEachState { type, key, state in
-      key.withBytes { writer.beginState(type: type, key: $0) }
-      try state.write(to: &writer)
-    }
+    try writeStates(to: &writer)
     try writeMessages(to: &writer, outbox: held?.outbox ?? Outbox(format1: effects, shardCount))
     let coder = CommandCoder<ActorShard>()
     try effects?.forEachTimer { _, command, deadline in
@@ -18,10 +15,26 @@ extension ActorShard: ActorRecordSource {
       }
       try writer.add(.timer(message: .init(envelope, timer: name), deadline: deadline))
     }
+    try forEachSealedKey { try writer.add(.idempotencyKey(name: $0, result: $1, deadline: $2)) }
     try effects?.forEachKey { name, kept, deadline in
       // The others belong to calls of the old cluster's nodes.
       guard CallKey.actor(ofStoredName: name) != nil else { return }
       try writer.add(.idempotencyKey(name: name, result: kept.reply, deadline: deadline))
+    }
+  }
+
+  private func writeStates(to writer: inout ActorRecordWriter) throws {
+    guard cold != nil else {
+      return try states.forEachState { type, key, state in
+        key.withBytes { writer.beginState(type: type, key: $0) }
+        try state.write(to: &writer)
+      }
+    }
+    let cursor = try stateCursor(prefix: RowKey.states)
+    while let (actor, state) = try cursor.next() {
+      let key = Array(actor.key.utf8)
+      writer.beginState(type: SmallBytes(Array(actor.type.utf8)), key: key.rawSpan)
+      try state.write(to: &writer)
     }
   }
 
@@ -62,8 +75,11 @@ extension StoredState: BackedUpValue {
   fileprivate func write(to writer: inout ActorRecordWriter) throws {
     try writer.addValue(bytes, entryCounts: collections.map(\.count))
     for tree in collections {
-      try tree.forEachLeaf { slot, leaf in
+      // Without gaps, which Cyclades 0.4.0 refuses in an array.
+      var slot = tree.firstSlot() ?? 0
+      try tree.forEachLeaf { _, leaf in
         writer.beginEntry(at: slot)
+        slot += 1
         try leaf.value(as: StoredState.self).write(to: &writer)
       }
     }

@@ -11,11 +11,18 @@ private struct RestoredShards {
   /// The log time of the backup, from which its messages count their age.
   private let time: UInt64
 
+  private let folder: SeededFolder
+  /// The buffer at which a shard is sealed. It must not depend on this node's memory.
+  private let sealBytes: Int
+
   /// At time 0, a timer's delay is its deadline.
   private static let context = ApplyContext(group: 0, slot: 0, time: 0)
 
-  init(_ own: [Int], of count: Int, appVersion: Int, time: UInt64) {
+  init(in folder: SeededFolder, _ options: ActorOptions, appVersion: Int, time: UInt64) {
+    let (own, count) = (folder.groups, options.shards)
+    self.folder = folder
     self.time = time
+    sealBytes = options.sealBytes ?? min(4 << 20, (64 << 20) / count)
     machines = (0..<count).map { shard in
       guard own.contains(shard) else { return nil }
       let machine = TypedMachine(ActorShard(), appVersion: appVersion)
@@ -28,11 +35,19 @@ private struct RestoredShards {
     machines[key.shard(among: machines.count)]
   }
 
-  func add(_ state: StoredState, of actor: ActorAddress) {
-    self[actor.key]?.amend { $0.restore(state, of: actor) }
+  private func sealIfDue(shardOf key: String) throws {
+    let shard = key.shard(among: machines.count)
+    guard let machine = machines[shard], machine.bufferedByteCount >= sealBytes else { return }
+    machine.amend { _ = $0.seal(compacts: false, at: time) }
+    try folder.writeRuns(of: machine, shard)
   }
 
-  func add(_ record: ActorRecord) {
+  func add(_ state: StoredState, of actor: ActorAddress) throws {
+    self[actor.key]?.amend { $0.restore(state, of: actor) }
+    try sealIfDue(shardOf: actor.key)
+  }
+
+  func add(_ record: ActorRecord) throws {
     switch record {
     case .waiting(let message, let failures, let crashes):
       self[message.key]?.amend {
@@ -51,15 +66,16 @@ private struct RestoredShards {
     case .idempotencyKey(let name, let result, let deadline):
       guard let actor = CallKey.actor(ofStoredName: name) else { return }
       self[actor.key]?.effects.keep(result: result, for: name, until: deadline)
+      try sealIfDue(shardOf: actor.key)
     case .outgoing, .delivered: break
     }
   }
 
-  mutating func move(to folder: SeededFolder, beforeEach: () throws -> Void) throws {
+  mutating func finish(beforeEach: () throws -> Void) throws {
     for shard in machines.indices {
       guard let machine = machines[shard].take() else { continue }
       try beforeEach()
-      try folder.write(shard) { try machine.snapshot().readAll($0) }
+      try folder.write(shard, runsOf: machine) { try machine.snapshot().readAll($0) }
     }
   }
 }
@@ -81,13 +97,13 @@ extension AppRestore {
       try backup.check(isOfActors: true, appVersion: options.appVersion)
       let cut = backup.manifest.cut
       var shards = RestoredShards(
-        folder.groups, of: options.shards, appVersion: cut.appVersion, time: cut.time)
+        in: folder, options, appVersion: cut.appVersion, time: cut.time)
       var found = Set<String>()
       try backup.readActors(progress: progress) { (type, key, state: StoredState) in
         found.insert(type)
-        shards.add(state, of: ActorAddress(type: type, key: key))
+        try shards.add(state, of: ActorAddress(type: type, key: key))
       } record: {
-        shards.add($0)
+        try shards.add($0)
       }
       // Some unknown types are fine: a running cluster also keeps those that the app has dropped.
       guard found.isEmpty || !found.isDisjoint(with: types) else {
@@ -97,7 +113,7 @@ extension AppRestore {
             + "\(found.sorted()), none of which is in `actors`. Restore it with the app that wrote it"
         )
       }
-      try shards.move(to: folder) { try progress(backup.shards.count) }
+      try shards.finish { try progress(backup.shards.count) }
     }
   }
 }

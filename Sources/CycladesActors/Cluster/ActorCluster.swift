@@ -42,7 +42,10 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   let releaseCheck: ReleaseCheck?
   /// Replaces the wall clock.
   let clock: (@Sendable () -> Date)?
+  /// `memoryBytesMax`, or its default.
+  let memoryBudget: Int
   private let memory: MemoryLimit?
+  private let alarms = StorageBudget.Alarms()
   /// Ends when every caller has been told of the stop.
   private let lifetime: Task<Void, Never>?
 
@@ -55,6 +58,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     self.releaseCheck = releaseCheck
     self.clock = clock
     self.client = client
+    memoryBudget = runtimes.isEmpty ? 0 : options.memoryBudget
     memory = options.storedBytesMax.map {
       MemoryLimit(bytesMax: $0, node: node, shards: options.shards)
     }
@@ -78,6 +82,9 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
           $0.renames[type.name] = type.renames
         }
         $0.memory = self.memory
+        $0.budget = StorageBudget(
+          options, nodeBytes: self.memoryBudget, reactorCount: runtimes.count, alarms: self.alarms,
+          hasDisk: releaseCheck != nil)
         $0.start(index, of: runtimes, types.kinds, on: executor) { await self.perform($0) }
       }
     }
@@ -164,6 +171,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   }
 
   private nonisolated(nonsending) func perform(_ run: MethodRun) async {
+    if let damage = run.damage { return run.result = damage.result(.notDone) }
     let type = run.kind.map { types.all[$0.index] }
     guard let type, let method = type.method(for: run.work) else { return performBuiltIn(run) }
     run.turn.method = method.name
@@ -193,7 +201,11 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   }
 
   func memoryError(of actor: ActorAddress) -> ActorError {
-    ActorError(.memoryLimit, actor, .notDone, "there is no room to store more: \(memory!.refusal)")
+    let disk = alarms.fullNode(own: node).map { "the disk of node \($0) is full" }
+    let cause =
+      disk == nil && memory != nil
+      ? memory!.refusal : (disk ?? "a node's disk was full") + "; delete data, or enlarge it"
+    return ActorError(.memoryLimit, actor, .notDone, "there is no room to store more: \(cause)")
   }
 
   // MARK: Actors

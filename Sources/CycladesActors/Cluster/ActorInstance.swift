@@ -8,6 +8,10 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   /// What all instances of the type share.
   final class Shared: Sendable {
     let codec = Actor.stateCodec
+    /// Set when an entry has failed to decode in a method.
+    fileprivate let decodesEagerly = Atomic(false)
+    /// The keys of large actors that `check` has found half migrated. Only decoded entries are rewritten.
+    let migrating = Mutex<Set<ExactString>>([])
     fileprivate let isValue = ValueSemantics.hold(for: Actor.State.self)
     /// The encoded initial value, or `.some(nil)` if it differs between instances.
     fileprivate let initial = Mutex<SmallBytes??>(nil)
@@ -30,8 +34,14 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     )
       async throws
     {
+      var loader = StateLoader(stored, dropping: codec.dropped)
+      defer {
+        if loader.hasLargeStaleCollection {
+          migrating.withLock { _ = $0.insert(.init(address.key)) }
+        }
+      }
       do {
-        _ = try StateLoader(stored, dropping: codec.dropped).decode(codec)
+        _ = try loader.decode(codec)
       } catch  where codec.isIncremental {
         if checkedInitial.withLock({ $0 == nil }) {
           let turn = Turn()
@@ -42,7 +52,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
           checkedInitial.withLock { $0 = value }
         }
         let values = checkedInitial.withLock { [$0!] }
-        _ = try StateLoader(stored, dropping: codec.dropped, initialValues: values).decode(codec)
+        loader = StateLoader(stored, dropping: codec.dropped, initialValues: values)
+        _ = try loader.decode(codec)
       }
     }
   }
@@ -51,6 +62,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   private(set) var actor: Actor
   private let shared: Shared
   private var tracker = StateTracker()
+  private let isLazy: Bool
   private let memory: StateMemory?
   /// The state as of the last commit; `nil` if a method could change a copy too.
   private var saved: Actor.State?
@@ -60,7 +72,11 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   /// Enough to notice an initial `Bool.random()`.
   private static var initialSamples: Int { 20 }
 
-  init(_ stored: StoredState?, _ shared: Shared, in cluster: ActorCluster) async throws {
+  /// - Parameter isReadable: Whether this release is known to read the state.
+  init(
+    _ stored: StoredState?, _ shared: Shared, in cluster: ActorCluster, isReadable: Bool
+  ) async throws {
+    self.isLazy = isReadable && !shared.decodesEagerly.load(ordering: .relaxed)
     self.shared = shared
     memory = await Self.memory(shared, in: cluster)
     actor = Actor(actorSystem: cluster)
@@ -87,7 +103,18 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   private func load(_ stored: StoredState, initialValues: [[UInt8]]?, into actor: isolated Actor)
     throws
   {
-    tracker = try StateTracker(stored, shared.codec, initialValues: initialValues) {
+    var onFailure: (@Sendable (any Error) -> Void)?
+    if isLazy {
+      onFailure = { [shared] error in
+        shared.decodesEagerly.store(true, ordering: .relaxed)
+        let reason = "a stored entry of \(Actor.typeName) does not decode: \(error). It is intact"
+        guard let turn = Turn.current else { preconditionFailure(reason) }
+        turn.doom = reason
+      }
+    }
+    tracker = try StateTracker(
+      stored, shared.codec, initialValues: initialValues, onLazyFailure: onFailure
+    ) {
       actor.state = $0
       return actor.state
     }

@@ -14,7 +14,7 @@ public struct ActorKeys: AsyncSequence, Sendable {
     private var request: KeysRequest
     private var shard = 0
     private var page: ArraySlice<ExactString> = []
-    /// Of this shard, because a new leader lists it from its start.
+    /// Of this shard, because a new leader lists it from its start. A sorted page adds none.
     private var seen = Set<ExactString>()
 
     fileprivate init(_ keys: ActorKeys) {
@@ -27,7 +27,9 @@ public struct ActorKeys: AsyncSequence, Sendable {
       while page.isEmpty, shard < cluster.options.shards {
         let found = try await fetch()
         // Sorted, so that a simulation does not depend on the hash seed of its process.
-        page = found.keys.map { ExactString($0) }.filter { seen.insert($0).inserted }.sorted()[...]
+        let keys = found.keys.map { ExactString($0) }.filter { !seen.contains($0) }.sorted()
+        if found.isSorted != true { seen.formUnion(keys) }
+        page = keys[...]
         request.cursor = found.next
         if found.next == nil {
           shard += 1

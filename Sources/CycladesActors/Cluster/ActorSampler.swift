@@ -1,5 +1,6 @@
 import CycladesOperations
 import CycladesReplicated
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 import DequeModule
@@ -8,6 +9,7 @@ import HashTreeCollections
 /// Takes the figures of a node's actors. Its reactors only copy counts.
 struct ActorSampler: MonitoredActors {
   let storedBytesMax: Int?
+  private let memoryBudget: Int
   private let runtimes: [RuntimeHandle]
   private let typeNames: [String]
   private let scanner: MailboxScanner
@@ -15,6 +17,7 @@ struct ActorSampler: MonitoredActors {
 
   init(_ cluster: ActorCluster) {
     storedBytesMax = cluster.options.storedBytesMax
+    memoryBudget = cluster.memoryBudget
     runtimes = cluster.runtimes
     typeNames = cluster.types.all.map(\.name)
     scanner = MailboxScanner(runtimes)
@@ -64,7 +67,9 @@ struct ActorSampler: MonitoredActors {
     set.gauge("actors_active", "Actors in memory on this node.", sum(\.active))
     set.gauge("actors_stored", "Actors with a state in the shards that it leads.", sum(\.stored))
     set.gauge("actor_messages_set_aside", "Set-aside messages in those shards.", sum(\.setAside))
-    let check = AppStatus.Actors(merging: shards).releaseCheck ?? .init()
+    let own = AppStatus.Actors(merging: shards)
+    addMetrics(of: own.storage ?? .init(), to: &set)
+    let check = own.releaseCheck ?? .init()
     set.gauge(
       "actors_unreadable", "States and timers on this node that it cannot read.",
       check.unreadableCount)
@@ -91,6 +96,19 @@ struct ActorSampler: MonitoredActors {
       "actor_oldest_message_age_seconds", "How long the oldest message in a mailbox has waited.",
       (led.oldestMailboxes.compactMap(\.ageMilliseconds).first ?? 0) / 1000)
   }
+
+  private func addMetrics(of storage: AppStatus.Storage, to set: inout MetricSet) {
+    set.gauge("actor_memory_budget_bytes", "`memoryBytesMax`, or its default.", memoryBudget)
+    set.gauge("actor_buffer_bytes", "States and keys that are not in a run.", storage.bufferBytes)
+    set.gauge("actor_active_bytes", "Estimated memory of active actors.", storage.activeBytes)
+    set.gauge("actor_index_bytes", "Indexes and filters of the runs.", storage.indexBytes)
+    set.gauge("actor_run_bytes", "The size of this node's runs on disk.", storage.diskBytes)
+    set.gauge("actor_runs", "The number of those runs.", storage.runCount)
+    set.gauge("actor_runs_damaged", "Runs that wait for a repair.", storage.damagedRuns)
+    set.counter("actor_cold_reads_total", "Blocks that calls read from runs.", storage.coldReads)
+    set.counter("actor_merges_total", "Merges of runs.", storage.merges)
+    set.counter("actor_written_bytes_total", "Written to runs and snapshots.", storage.writtenBytes)
+  }
 }
 
 extension ActorRuntime {
@@ -101,12 +119,29 @@ extension ActorRuntime {
   /// The present, on the scale of log time.
   fileprivate var time: UInt64 { (access as? MemoryShard)?.time ?? reactor.wallClockMilliseconds }
 
+  private func storage(of machine: TypedMachine<ActorShard>, _ shard: UInt32) -> AppStatus.Storage {
+    let runs = machine.state.runs
+    var storage = AppStatus.Storage()
+    storage.bufferBytes = machine.bufferedByteCount + runs.unwrittenByteCount
+    storage.indexBytes = runs.indexByteCount
+    storage.activeBytes = leader(of: shard)?.scheduler.estimatedByteCount ?? 0
+    storage.diskBytes = runs.byteCount - runs.unwrittenByteCount
+    storage.runCount = runs.count
+    storage.damagedRuns = runs.damagedCount
+    storage.coldReads = coldReadCounts[Int(shard)]
+    storage.merges = access.runCounters(of: shard).merges
+    storage.writtenBytes = access.runCounters(of: shard).writtenBytes
+    storage.isDiskFull = budget.isDiskFull
+    return storage
+  }
+
   fileprivate var shardFigures: [UInt32: AppStatus.Actors] {
     shards.reduce(into: [:]) { all, shard in
       guard let machine = access.machine(of: shard) else { return }
       let state = machine.state
       var figures = AppStatus.Actors()
-      figures.countByType = state.states.countByType
+      figures.countByType = state.countByType
+      figures.storage = storage(of: machine, shard)
       figures.storedBytes = machine.storedByteCount
       figures.mailboxCount = state.mailboxes.count
       // A lower bound, until a scan has counted them.

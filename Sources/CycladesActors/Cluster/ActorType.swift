@@ -21,6 +21,8 @@ final class ActorType: Sendable {
   /// Throws if an actor could not be activated with a state.
   let checkState:
     nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster) async throws -> Void
+  /// Whether that has found large actors whose migration is under way.
+  let isMigrating: @Sendable () -> Bool
   let perform: nonisolated(nonsending) @Sendable (MethodRun, Method, ActorCluster) async -> Void
   private let dryRun: @Sendable (Method, Arguments, ActorCluster) async throws -> CallResult
 
@@ -57,6 +59,7 @@ final class ActorType: Sendable {
     self.owner = owner
     dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
     perform = { await ActorType.perform($0, $1, on: Actor.self, shared, $2) }
+    isMigrating = { shared.migrating.withLock { !$0.isEmpty } }
     checkState = { try await shared.check($0, of: $1, in: $2) }
     if Actor.concurrentMethodsMax < 1 {
       throw refusal("needs a positive `concurrentMethodsMax`")
@@ -119,9 +122,14 @@ final class ActorType: Sendable {
       if let active = run.instance {
         instance = active as! ActorInstance<Actor>
       } else {
-        run.isLoading.store(run.storedState?.collections.isEmpty == false, ordering: .relaxed)
+        let hasCollections = run.storedState?.collections.isEmpty == false
+        run.isLoading.store(hasCollections, ordering: .relaxed)
         defer { run.isLoading.store(false, ordering: .relaxed) }
-        instance = try await ActorInstance(run.storedState, shared, in: cluster)
+        instance = try await ActorInstance(
+          run.storedState, shared, in: cluster,
+          isReadable: hasCollections
+            && cluster.releaseCheck?.reads(shardOf: run.turn.actor) != false
+            && !shared.migrating.withLock { $0.contains(.init(run.turn.actor.key)) })
         run.instance = instance
       }
     } catch {
@@ -140,6 +148,7 @@ final class ActorType: Sendable {
     } catch {
       run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
     }
+    defer { discardIfDoomed(run, cluster) }
     if let request = changeRequest(after: run, method, cluster.options) {
       do throws(ActorError) {
         run.state = try await instance.change(request)
@@ -155,6 +164,13 @@ final class ActorType: Sendable {
       run.result = .failure(.memoryLimit, cluster.memoryError(of: run.turn.actor).message)
     }
     if await !instance.rollBack(in: cluster) { run.instance = nil }
+  }
+
+  private static func discardIfDoomed(_ run: MethodRun, _ cluster: ActorCluster) {
+    guard let doom = run.turn.doom else { return }
+    cluster.releaseCheck?.recheck(shardOf: run.turn.actor)
+    run.result = .failure(.coding, doom)
+    run.instance = nil
   }
 
   /// Ends the turn; `nil` if the run has failed, or fails now.
@@ -191,7 +207,8 @@ final class ActorType: Sendable {
     return ChangeRequest(
       isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
       hasEffects: effects != nil, deletes: effects?.deletes == true, deletedState: deletedState,
-      allowsDeltas: run.rules.allowsDeltas, changeBytesMax: run.rules.commitBytesMax - byteCount,
+      allowsDeltas: run.rules.allowsDeltas, allowsStaging: run.rules.isAtVersion8,
+      changeBytesMax: run.rules.commitBytesMax - byteCount,
       stateBytesMax: options.stateBytesMax, collectionBytesMax: options.collectionBytesMax,
       growthMax: growthMax)
   }

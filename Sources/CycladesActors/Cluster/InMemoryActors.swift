@@ -126,6 +126,8 @@ final class MemoryShard: ShardAccess {
 
   var reachableNodes: [NodeID] { [node] }
   var lowestDeclaredVersion: Int? { machine.appVersion }
+  var runStatus: RunStatus? { RunStatus() }
+  func runCounters(of shard: UInt32) -> RunCounters { RunCounters() }
   func isTransferring(shard: UInt32) -> Bool { false }
   func holdAppVersion(_ isHeld: Bool) {}
   func leader(of shard: UInt32) -> NodeID? { node }

@@ -8,6 +8,16 @@ struct DictionaryEntry<Key: Hashable & Codable & Sendable, Value: Codable & Send
   let key: Key
   /// Optional so that the dictionary's subscript can change it in place. Otherwise never `nil`.
   var value: Value?
+
+  /// The named key of an entry that is still encoded.
+  static func key(of leaf: SlotTree.Leaf) throws -> Key {
+    try leaf.value(as: StoredState.self).bytes.withBytes { bytes in
+      try FastDecoder.reading(bytes) { input in
+        _ = try input.begin(.list)
+        return try Plain.key(named: input.decode(String.self))
+      }
+    }
+  }
 }
 
 extension DictionaryEntry: Codable {

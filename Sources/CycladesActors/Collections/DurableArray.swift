@@ -8,20 +8,28 @@ package import CycladesState
 /// if lines.count > 1000 { lines.removeFirst() }
 /// ```
 ///
-/// It is a value, and its copies share their storage. Reading or setting an element, and adding or
-/// removing one at either end, take O(log *n*). A change in between moves the elements on its
-/// shorter side. Outside an actor's state it is coded as an `Array`.
+/// It is a value, and its copies share their storage. Reading, setting or removing an element, and
+/// adding one at either end, take O(log *n*). An insertion in between moves the elements on its shorter
+/// side. Outside an actor's state it is coded as an `Array`.
 public struct DurableArray<Element: Codable & Sendable>: Sendable {
   private(set) var entries = Entries()
-  /// The slot of the first element. The others follow without gaps.
-  private var head = 0
+  /// The slot of the first element, if the others follow without gaps.
+  private var head: Int? = 0
 
   /// Makes an empty array.
   public init() {}
 
   private func slot(_ index: Int) -> Int {
     precondition(indices.contains(index), "Index out of range")
-    return head + index
+    return head.map { $0 + index } ?? entries.tree.slot(atRank: index)
+  }
+
+  /// Earlier releases cannot read gaps, and only a method knows whether any of them runs.
+  private var mayHaveGaps: Bool { head == nil || Turn.current?.allowsGaps == true }
+
+  private mutating func findHead() {
+    let first = entries.tree.firstSlot() ?? 0
+    head = entries.tree.firstSlot(from: first + count) == nil ? first : nil
   }
 }
 
@@ -33,35 +41,40 @@ extension DurableArray: RandomAccessCollection, MutableCollection, RangeReplacea
 
   /// The element at a position.
   public subscript(index: Int) -> Element {
-    get { entries.tree[slot(index)]!.value(as: Element.self) }
+    get { entries.value(of: entries.tree[slot(index)]!, as: Element.self) }
     _modify {
-      let box = entries.tree.uniqueBox(at: slot(index), of: Element.self)
+      let box = entries.uniqueBox(at: slot(index), of: Element.self)
       yield &box.value
     }
   }
 
   /// Adds an element at the end.
-  public mutating func append(_ element: Element) { entries.set(element, at: head + endIndex) }
+  public mutating func append(_ element: Element) {
+    entries.set(element, at: head.map { $0 + count } ?? slot(count - 1) + 1)
+  }
 
-  /// Replaces a range of elements, and moves those before or after it, whichever are fewer.
+  /// Replaces a range of elements. If it grows, those before or after it move, whichever are fewer.
   public mutating func replaceSubrange(_ range: Range<Int>, with elements: some Collection<Element>)
   {
     precondition(range.lowerBound >= 0 && range.upperBound <= count, "Range out of bounds")
     let growth = elements.count - range.count
     let (before, after) = (0..<range.lowerBound, range.upperBound..<count)
-    for index in range { entries.tree[head + index] = nil }
+    let leavesGap = growth < 0 && !before.isEmpty && !after.isEmpty && mayHaveGaps
+    guard var first = head, !leavesGap else { return replaceAmongGaps(range, with: elements) }
+    for index in range { entries.tree[first + index] = nil }
     if before.count < after.count {
-      move(before, by: -growth)
-      head -= growth
+      move(before, from: first, by: -growth)
+      first -= growth
     } else {
-      move(after, by: growth)
+      move(after, from: first, by: growth)
     }
+    head = first
     for (index, element) in zip(range.lowerBound..., elements) {
-      entries.set(element, at: head + index)
+      entries.set(element, at: first + index)
     }
   }
 
-  private mutating func move(_ range: Range<Int>, by distance: Int) {
+  private mutating func move(_ range: Range<Int>, from head: Int, by distance: Int) {
     guard distance != 0 else { return }
     for step in 0..<range.count {
       let slot = head + (distance < 0 ? range.lowerBound + step : range.upperBound - 1 - step)
@@ -70,9 +83,37 @@ extension DurableArray: RandomAccessCollection, MutableCollection, RangeReplacea
     }
   }
 
-  /// Removes the elements that satisfy a predicate. The longest run of the others is not moved.
+  private mutating func replaceAmongGaps(
+    _ range: Range<Int>, with elements: some Collection<Element>
+  ) {
+    for slot in range.map(slot) { entries.tree[slot] = nil }
+    head = nil
+    let (position, added) = (range.lowerBound, elements.count)
+    // The new elements adjoin one neighbour, and push those on the shorter side into the next gaps.
+    let step = position < count - position ? -1 : 1
+    let start = isEmpty ? 0 : step < 0 ? slot(position) - added : slot(position - 1) + 1
+    var (index, free) = step < 0 ? (position - 1, start - 1) : (position, start + added)
+    var moves: [(from: Int, to: Int)] = []
+    while indices.contains(index), case let taken = slot(index), (free - taken) * step > 0 {
+      moves.append((taken, free))
+      index += step
+      free += step
+    }
+    for (from, to) in moves.reversed() {
+      entries.tree[to] = entries.tree[from]
+      entries.tree[from] = nil
+    }
+    for (slot, element) in zip(start..., elements) { entries.set(element, at: slot) }
+    findHead()
+  }
+
+  /// Removes the elements that satisfy a predicate.
   public mutating func removeAll(where isRemoved: (Element) throws -> Bool) rethrows {
     let removes = try map(isRemoved)
+    if mayHaveGaps {
+      for slot in indices.filter({ removes[$0] }).map(slot) { entries.tree[slot] = nil }
+      return findHead()
+    }
     let longest = removes.split(separator: true).max { $0.count < $1.count }?.indices ?? 0..<0
     for side in [longest.upperBound..<count, 0..<longest.lowerBound] {
       replaceSubrange(side, with: side.filter { !removes[$0] }.map { self[$0] })
@@ -127,12 +168,11 @@ extension DurableArray: DurableCollection {
   package var identity: UInt? { entries.tree.identity }
   package var plain: [Element] { Array(self) }
 
+  static var opensLazily: Bool { true }
+
   init(restoring entries: Entries) throws {
     self.entries = entries
-    head = entries.tree.firstSlot() ?? 0
-    guard entries.tree.firstSlot(from: head + count) == nil else {
-      throw StateCodingError("elements are missing")
-    }
+    findHead()
   }
 
   static func checkKey(of entry: Element) {}

@@ -28,7 +28,7 @@ public struct DurableDictionary<Key: Hashable & Codable & Sendable, Value: Codab
     get { slots[key].flatMap { entry(at: $0).value } }
     _modify {
       if let slot = slots[key] {
-        let box = entries.tree.uniqueBox(at: slot, of: Entry.self)
+        let box = entries.uniqueBox(at: slot, of: Entry.self)
         defer { if box.value.value == nil { removeValue(forKey: key) } }
         yield &box.value.value
       } else {
@@ -51,7 +51,7 @@ public struct DurableDictionary<Key: Hashable & Codable & Sendable, Value: Codab
   subscript(valueAt index: Index) -> Value {
     get { self[index].value }
     _modify {
-      let box = entries.tree.uniqueBox(at: index.slot, of: Entry.self)
+      let box = entries.uniqueBox(at: index.slot, of: Entry.self)
       yield &box.value.value!
     }
   }
@@ -83,7 +83,7 @@ public struct DurableDictionary<Key: Hashable & Codable & Sendable, Value: Codab
 
   private func entry(at slot: Int) -> Entry {
     guard let leaf = entries.tree[slot] else { preconditionFailure("Index out of range") }
-    return leaf.value(as: Entry.self)
+    return entries.value(of: leaf, as: Entry.self)
   }
 }
 
@@ -132,10 +132,13 @@ extension DurableDictionary: DurableCollection {
   package var identity: UInt? { entries.tree.identity }
   package var plain: [Key: Value] { Dictionary(self) }
 
+  /// The keys are decoded at once, and only a name can be without its value.
+  static var opensLazily: Bool { [Key: Value].hasNamedKeys }
+
   init(restoring stored: Entries) throws {
     entries = stored
     try stored.tree.forEachLeaf { slot, leaf in
-      let key = leaf.value(as: Entry.self).key
+      let key = try leaf.isEncoded ? Entry.key(of: leaf) : leaf.value(as: Entry.self).key
       guard slots.updateValue(slot, forKey: key) == nil else {
         throw StateCodingError("two stored keys are now equal, so one entry would be lost")
       }

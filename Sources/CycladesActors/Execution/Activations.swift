@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 
@@ -22,6 +23,8 @@ final class Activation: @unchecked Sendable {
     var runsAhead = false
     var refusals: Refusals?
     var allowsDeltas = false
+    /// Of the cluster.
+    var isAtVersion8 = false
     var appVersion: Int32 = 1
     /// For the result, the state and the effects of one method.
     var commitBytesMax = 0
@@ -30,6 +33,9 @@ final class Activation: @unchecked Sendable {
   }
 
   enum Permit { case notNeeded, awaited, held }
+
+  /// How far an actor without an instance is with its `storedState`.
+  enum Load { case none, reading, done }
 
   let actor: ActorAddress
   /// The encoding of `actor`.
@@ -60,13 +66,18 @@ final class Activation: @unchecked Sendable {
   /// Its place in the `MethodLimiter`.
   var permit = Permit.notNeeded
   var retries = MessageRetries()
+  var load = Load.none
+  var footprint = Footprint()
   fileprivate var isRecent = false
+  /// An estimate of its memory, and as much of that as counts towards the budget.
+  fileprivate var estimate = 0
+  fileprivate var byteCount = 0
 
   var job = WorkQueue()
   var rules = Rules()
   /// The active instance or, without one, the state to activate it with.
   var instance: (any AnyObject & Sendable)?
-  var storedState: StoredState?
+  var storedState = Result<StoredState?, RunError>.success(nil)
   var run: MethodRun?
 
   /// An actor pauses at this `heldByteCount`, and a job ends when it has produced as much.
@@ -81,12 +92,14 @@ final class Activation: @unchecked Sendable {
   }
 
   deinit {
+    if footprint.state != nil { footprint.retire() }
     queue.removeAll()
     job.removeAll()
   }
 
   var isIdle: Bool {
     callCount == 0 && uncommittedCount == 0 && !isReady && !isRunning && !mayHaveMessages
+      && load != .reading
   }
 }
 
@@ -100,6 +113,10 @@ struct Activations {
   private(set) var count = 0
   /// How many were used in this generation.
   private var recentCount = 0
+  private(set) var estimatedByteCount = 0
+  /// What all count towards the budget, and what the recent ones do.
+  private(set) var byteCount = 0
+  private(set) var recentByteCount = 0
   private var agedAt: Instant
 
   init(seed: UInt64, at now: Instant) {
@@ -134,15 +151,31 @@ struct Activations {
       count += 1
     }
     let activation = buckets[index].activation!
-    if !exchange(&activation.isRecent, with: true) { recentCount += 1 }
+    if !exchange(&activation.isRecent, with: true) {
+      recentCount += 1
+      recentByteCount += activation.byteCount
+    }
     return activation
   }
 
+  /// Estimates an actor's memory from its stored size.
+  mutating func weigh(_ activation: Activation, atMost limit: Int) {
+    // A dictionary of short strings takes ten times its encoding, and a long string twice.
+    let estimate = 768 + 5 * (activation.footprint.byteCount ?? 0)
+    estimatedByteCount += estimate - exchange(&activation.estimate, with: estimate)
+    let growth = min(limit, estimate) - exchange(&activation.byteCount, with: min(limit, estimate))
+    byteCount += growth
+    if activation.isRecent { recentByteCount += growth }
+  }
+
   /// Evicts the idle ones that were not used for a whole generation, and returns their instances.
-  mutating func evictIfDue(at now: Instant, after timeout: Duration, countMax: Int)
+  mutating func evictIfDue(
+    at now: Instant, after timeout: Duration, countMax: Int, isOverBudget: Bool
+  )
     -> [any AnyObject & Sendable]
   {
-    guard now - agedAt >= timeout || count > countMax && recentCount > countMax / 2 else {
+    guard isOverBudget || now - agedAt >= timeout || count > countMax && recentCount > countMax / 2
+    else {
       return []
     }
     var evicted: [any AnyObject & Sendable] = []
@@ -153,9 +186,12 @@ struct Activations {
       else { continue }
       buckets[index] = (0, nil)
       count -= 1
+      byteCount -= activation.byteCount
+      estimatedByteCount -= activation.estimate
       if let instance = activation.instance.take() { evicted.append(instance) }
     }
     recentCount = 0
+    recentByteCount = 0
     agedAt = now
     rebuild()
     return evicted

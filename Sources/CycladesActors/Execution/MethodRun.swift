@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 import Synchronization
@@ -11,6 +12,8 @@ final class MethodRun: @unchecked Sendable {
   var rules = Activation.Rules()
   var instance: (any AnyObject & Sendable)?
   var storedState: StoredState?
+  /// Why the state could not be read.
+  var damage: RunError?
   let handler = ActorResultHandler()
   /// `nil` if it is unchanged.
   var state: StateChange?
@@ -53,6 +56,7 @@ final class MethodRun: @unchecked Sendable {
     if !isKnownUniquelyReferenced(&turn) { turn = Turn() }
     turn.begin(activation.actor, callers: work.callers)
     turn.appVersion = rules.appVersion
+    turn.allowsGaps = rules.isAtVersion8
     work.activation = activation
     self.work = work
     self.number = number

@@ -284,7 +284,11 @@ final class MethodWorkers: Sendable {
         run.kind = activation.kind
         run.rules = activation.rules
         run.instance = activation.instance.take()
-        run.storedState = activation.storedState.take()
+        run.damage = nil
+        switch exchange(&activation.storedState, with: .success(nil)) {
+        case .success(let stored): run.storedState = stored
+        case .failure(let error): run.damage = error
+        }
         run.endsJob = false
         run.jobByteCount = 0
       }

@@ -68,6 +68,15 @@ package struct ActorCommand: Sendable {
     case batch(epoch: UInt64, records: [UInt8])
     /// Removes a `StateUpload` that was abandoned.
     case dropUpload(ActorAddress)
+    /// Moves the buffered states and idempotency keys into a run. It and the kinds below are records of
+    /// a batch, and need cluster version 8.
+    case seal(compacts: Bool)
+    /// Returns a digest of those buffered rows.
+    case audit
+    /// A part of the state of the next commit.
+    case stage([UInt8])
+    /// Replaces a state with its own row, which ends the chain of its deltas.
+    case rebase(name: [UInt8], row: [UInt8])
   }
 
   let kind: Kind
@@ -112,6 +121,17 @@ package struct ActorCommand: Sendable {
     case .dropUpload(let upload):
       output.append(UInt8(9))
       upload.append(to: &output)
+    case .seal(let compacts):
+      output.append(UInt8(11))
+      output.append(UInt8(compacts ? 1 : 0))
+    case .audit: output.append(UInt8(12))
+    case .stage(let part):
+      output.append(UInt8(13))
+      output.append(field: part)
+    case .rebase(let name, let row):
+      output.append(UInt8(14))
+      output.append(field: name)
+      output.append(field: row)
     }
   }
 
@@ -138,6 +158,10 @@ package struct ActorCommand: Sendable {
       kind = .batch(
         epoch: try input.number(), records: input.read(byteCount: input.remainingCount)!)
     case 9: kind = .dropUpload(try ActorAddress(from: &input))
+    case 11: kind = .seal(compacts: try input.number(UInt8.self) != 0)
+    case 12: kind = .audit
+    case 13: kind = .stage(try input.field())
+    case 14: kind = try .rebase(name: input.field(), row: input.field())
     case let other: throw ReplicationError(.incompatibleVersion, "the kind \(other) is unknown")
     }
   }

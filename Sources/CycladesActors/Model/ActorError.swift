@@ -17,8 +17,10 @@ public struct ActorError: Error, CustomStringConvertible {
     public static let tooLarge = Code(description: "tooLarge")
     /// Too many calls or messages are waiting.
     public static let overloaded = Code(description: "overloaded")
-    /// The call would store more, and a node has reached ``ActorOptions/storedBytesMax``.
+    /// The call would store more, and a node has reached ``ActorOptions/storedBytesMax`` or has a full disk.
     public static let memoryLimit = Code(description: "memoryLimit")
+    /// The file with the actor's state or idempotency key is damaged, and could not be repaired.
+    public static let damaged = Code(description: "damaged")
     /// The method, or the call as a whole, took too long.
     public static let timeout = Code(description: "timeout")
     /// Actors wait for each other.

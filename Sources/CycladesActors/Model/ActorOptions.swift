@@ -1,4 +1,5 @@
 import CycladesState
+import CycladesSupport
 
 /// The layout, timeouts and limits of an ``ActorCluster``.
 public struct ActorOptions: Sendable {
@@ -28,6 +29,10 @@ public struct ActorOptions: Sendable {
   /// calls that would store more are refused, and such messages wait. `nil` takes the value of the
   /// node's configuration, which by default has no limit.
   public var storedBytesMax: Int?
+  /// About the most memory that a node gives to write buffers and active actors. All other states and
+  /// idempotency keys are only on disk. `nil` takes a quarter of the machine's or the cgroup's memory, or
+  /// `storedBytesMax` if that is less. Give all nodes the same.
+  public var memoryBytesMax: Int?
   /// The most bytes in the arguments of a call or message, and in a result.
   public var messageBytesMax = 1 << 20
   /// The most calls that wait for one actor.
@@ -49,6 +54,8 @@ public struct ActorOptions: Sendable {
   public var dependencies = ActorDependencies()
 
   package var plantedBug: ActorBug?
+  /// Replaces the size at which a shard's buffer is sealed, for tests.
+  package var sealBytes: Int?
 
   /// The longest key or name of a timer, in bytes.
   static let keyBytesMax = 1024
@@ -60,6 +67,12 @@ public struct ActorOptions: Sendable {
     var options = self
     options.storedBytesMax = storedBytesMax ?? configuration.storedBytesMax
     return options
+  }
+
+  var memoryBudget: Int {
+    if let memoryBytesMax { return memoryBytesMax }
+    let share = (SystemLimits().memoryBytes ?? 4 << 30) / 4
+    return max(16 << 20, min(share, storedBytesMax ?? .max))
   }
 
   func validate() throws(ReplicationError) {
@@ -76,6 +89,7 @@ public struct ActorOptions: Sendable {
       "activationsMax": activationsMax > 0, "stateBytesMax": stateBytesMax > 0,
       "collectionBytesMax": collectionBytesMax > 0,
       "storedBytesMax": storedBytesMax.map { $0 > 0 } ?? true,
+      "memoryBytesMax": memoryBytesMax.map { $0 > 0 } ?? true,
       "messageBytesMax": messageBytesMax > 0, "queuedCallsMax": queuedCallsMax > 0,
       "mailboxMax": mailboxMax > 0, "messageAttemptsMax": messageAttemptsMax.map { $0 > 0 } ?? true,
     ]
@@ -114,4 +128,12 @@ package enum ActorBug: CaseIterable, Sendable {
   case keyHasOneName
   /// A release that has run on a folder is checked as a new one.
   case restartIsRefused
+  /// A merge of runs drops a tombstone that hides an older row.
+  case lostTombstone
+  /// A run is deleted while the stored snapshot names it.
+  case runDeletedEarly
+  /// A merge of runs applies a delta twice.
+  case deltaAppliedTwice
+  /// An actor in a damaged run begins anew.
+  case damageIsAbsence
 }

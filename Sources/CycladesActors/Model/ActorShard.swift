@@ -1,3 +1,4 @@
+package import CycladesReplication
 package import CycladesState
 import HashTreeCollections
 
@@ -12,8 +13,19 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     var setAside = SetAsideList()
   }
 
+  private enum CodingKeys: CodingKey {
+    case epoch, states, mailboxes, timers, delivered, messageCount, held, uploads, cold, staged
+  }
+
   private(set) var epoch: UInt64 = 0
-  private(set) var states = ActorStates()
+  /// Those that were stored whole since the last seal.
+  var states = ActorStates()
+  /// `nil` until the first seal, which begins format 3.
+  var cold: SealedStates?
+  /// They differ between replicas while those merge, so neither digests nor the codec have them.
+  package var runs = RunSet()
+  /// The parts of a state that is too large for one commit.
+  private var staged: [UInt8]?
   /// By path, for the actors that have any.
   private(set) var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
   private var timers = TreeDictionary<ExactString, TreeSet<ExactString>>()
@@ -78,10 +90,11 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     switch kind {
     case .claim:
       epoch += 1
+      staged = nil
       return SmallBytes(Reply.bytes { $0.append(littleEndian: epoch) })
     case .batch(let epoch, let records):
       guard epoch == self.epoch, isUpgraded else { throw Stale() }
-      try apply(records: records.rawSpan, context)
+      return try apply(records: records.rawSpan, context)
     case .commit(let bytes): return try apply(format1: bytes.rawSpan, context)
     case .deliver(let delivery):
       let source = Int(delivery.source)
@@ -93,7 +106,16 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     case .fire(let name, let envelope):
       _ = forget(ExactString(name), of: envelope.actor.path)
       enqueue(envelope, at: context.time, timer: ExactString(name))
-    case .upgrade(let shardCount): if !isUpgraded { upgrade(shardCount: Int(shardCount)) }
+    case .upgrade(let shardCount):
+      if !isUpgraded { upgrade(shardCount: Int(shardCount)) }
+      cold?.expireKeys(at: context.time)
+    case .seal(let compacts):
+      return try SmallBytes(encoding: seal(compacts: compacts, at: context.time))
+    case .audit: return try SmallBytes(encoding: auditDigest(at: context.time))
+    case .stage(let part):
+      if staged == nil { staged = [] }
+      staged?.append(contentsOf: part)
+    case .rebase(let name, let row): states.set(StoredState(row: row.rawSpan), of: name.rawSpan)
     case .dropUpload(let upload): uploads.dropUpload(upload)
     case .fail(let failure): record(failure)
     case .resolve(let number, let retries):
@@ -123,16 +145,30 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   // MARK: Commits
 
-  /// Stops at a record that is refused, because the later ones may depend on it.
-  private mutating func apply(records: RawSpan, _ context: ApplyContext) throws {
+  /// Stops at a record that is refused, because the later ones may depend on it. Returns the outputs of
+  /// seals and audits.
+  private mutating func apply(records: RawSpan, _ context: ApplyContext) throws -> SmallBytes {
     var input = ByteReader(records)
+    var output = SmallBytes.empty
     while let kind = input.read(UInt8.self) {
       if kind == Commit.kind {
-        try apply(Commit(from: &input), context)
+        let commit = try Commit(from: &input)
+        try apply(commit, state: commit.state, SizeChange(), context)
+      } else if kind == CommitPrefix.kind {
+        let prefix = try CommitPrefix(from: &input)
+        let commit = try Commit(from: &input)
+        guard prefix.isStaged else {
+          try apply(commit, state: commit.state, prefix.change, context)
+          continue
+        }
+        guard let state = staged.take() else { throw Stale() }
+        try apply(commit, state: state.rawSpan, prefix.change, context)
       } else {
-        _ = try apply(ActorCommand(kind: kind, from: &input).kind, isBatched: true, context)
+        let own = try apply(ActorCommand(kind: kind, from: &input).kind, isBatched: true, context)
+        if own.count > 0 { own.withBytes { output.append(sized: $0) } }
       }
     }
+    return output
   }
 
   private mutating func apply(format1 bytes: RawSpan, _ context: ApplyContext) throws -> SmallBytes
@@ -140,22 +176,29 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     var (input, epoch) = (ByteReader(bytes), UInt64(0))
     let commit = try Commit(format1: &input, epoch: &epoch)
     guard epoch == self.epoch else { throw Stale() }
-    try apply(commit, context)
+    try apply(commit, state: commit.state, SizeChange(), context)
     return SmallBytes(copying: commit.result)
   }
 
-  private mutating func apply(_ commit: borrowing Commit, _ context: ApplyContext) throws {
+  private mutating func apply(
+    _ commit: borrowing Commit, state: RawSpan, _ change: SizeChange, _ context: ApplyContext
+  ) throws {
     if case let number = commit.consumed, number != 0 {
       let wasThere = withMailbox(ActorAddress(name: commit.name).path) { $0.remove(number) }
       if isUpgraded, !wasThere { throw Stale() }
     }
     if let effects = commit.effects {
-      if effects.restores { return try restore(commit, effects, context) }
+      if effects.restores { return try restore(commit, effects, change, context) }
       // A state replaces the stored one, and a delta needs it.
-      if effects.deletes, !commit.hasState { states.remove(commit.name) }
+      if effects.deletes, !commit.hasState { removeState(of: commit.name) }
       apply(effects, of: ActorAddress(name: commit.name), context)
     }
-    if commit.hasState { states.apply(commit.state, isDelta: commit.isDelta, to: commit.name) }
+    if commit.isDelta, cold != nil, change.count == 0, !states.contains(commit.name) {
+      cold?.changes.append(sized: state, to: commit.name)
+    } else if commit.hasState {
+      states.apply(state, isDelta: commit.isDelta, to: commit.name)
+    }
+    if change != SizeChange() { cold?.count(change, of: commit.name) }
     if let call = commit.call { held?.results.keep(commit.result, of: call, at: context.time) }
     if let key = commit.key {
       Effects.current?.keep(
@@ -163,6 +206,11 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
         for: key.storedName(for: ActorAddress(name: commit.name)),
         until: context.time + key.lifetime)
     }
+  }
+
+  private mutating func removeState(of name: RawSpan) {
+    states.remove(name)
+    cold?.changes.apply(RawSpan(), isDelta: false, to: name)
   }
 
   private mutating func apply(
@@ -190,11 +238,17 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   mutating func restore(_ state: StoredState, of actor: ActorAddress) {
     let name = Reply.bytes(actor.append)
-    states.set(state, of: name.rawSpan)
+    insert(state, of: name.rawSpan)
+  }
+
+  private mutating func insert(_ state: StoredState, of name: RawSpan) {
+    states.set(state, of: name)
+    cold?.count(SizeChange(count: 1, byteCount: state.byteCount), of: name)
   }
 
   @inline(never) private mutating func restore(
-    _ commit: borrowing Commit, _ effects: TurnEffects, _ context: ApplyContext
+    _ commit: borrowing Commit, _ effects: TurnEffects, _ change: SizeChange,
+    _ context: ApplyContext
   ) throws {
     var state: StoredState?
     if commit.hasState {
@@ -202,8 +256,9 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     }
     if let call = commit.call { held?.results.keep(commit.result, of: call, at: context.time) }
     guard effects.deletes else { return }
-    states.remove(commit.name)
-    if let state { states.set(state, of: commit.name) }
+    removeState(of: commit.name)
+    cold?.count(change, of: commit.name)
+    if let state { insert(state, of: commit.name) }
     // At time 0, a timer's delay is its deadline.
     var context = context
     context.time = 0
@@ -316,21 +371,25 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   }
 }
 
-extension TypedMachine<ActorShard> {
-  /// What counts towards `storedBytesMax`: states, timers and idempotency keys.
-  var storedByteCount: Int { state.states.byteCount + effects.byteCount }
-}
-
 // Written out, because the macro would make every user build swift-syntax.
 extension ActorShard {
   package func fastEncode(to encoder: inout FastEncoder) throws {
-    try encoder.beginRecord(fieldCount: (isUpgraded ? 7 : 6) + (uploads == nil ? 0 : 1))
+    let optionals = [isUpgraded, uploads != nil, cold != nil, staged != nil]
+    try encoder.beginRecord(fieldCount: 6 + optionals.count { $0 })
+    if let cold {
+      encoder.beginField("cold")
+      try encoder.encode(cold)
+    }
     if let held {
       encoder.beginField("held")
       try encoder.encode(held)
     }
     encoder.beginField("epoch")
     try encoder.encode(epoch)
+    if let staged {
+      encoder.beginField("staged")
+      try encoder.encode(staged)
+    }
     encoder.beginField("states")
     try encoder.encode(states)
     encoder.beginField("timers")

@@ -53,10 +53,12 @@ struct CallKey: Sendable {
     return "a\(path.utf8.count):\(path)\(alias ?? name)"
   }
 
+  static func isStoredName(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "a") }
+
   /// `nil` for another kind of key.
   static func actor(ofStoredName name: String) -> ActorAddress? {
     let digits = name.utf8.dropFirst().prefix { $0 != UInt8(ascii: ":") }
-    guard name.utf8.first == UInt8(ascii: "a"),
+    guard isStoredName(name),
       let count = UInt16(String(decoding: digits, as: UTF8.self))
     else { return nil }
     let path = name.utf8.dropFirst(digits.count + 2).prefix(Int(count))

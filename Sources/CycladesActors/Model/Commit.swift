@@ -168,3 +168,32 @@ struct Commit: ~Escapable {
     return output.bytes
   }
 }
+
+/// What cluster version 8 may put before a commit in a batch.
+///
+/// ```
+///   10  u8 flags (1: staged)  i8 change of the count  i64 change of the size  commit
+/// ```
+struct CommitPrefix {
+  var change: SizeChange
+  /// Whether the commit's state is empty, and stands for the parts that precede it.
+  var isStaged: Bool
+
+  static let kind: UInt8 = 10
+
+  func append(to output: inout Reply) {
+    output.append(littleEndian: UInt16(Self.kind) | (isStaged ? 1 << 8 : 0))
+    output.append(littleEndian: Int8(change.count))
+    output.append(littleEndian: Int64(change.byteCount))
+  }
+}
+
+extension CommitPrefix {
+  /// Reads what follows the kind, and the kind of the commit.
+  init(from input: inout ByteReader) throws {
+    isStaged = try input.number(UInt8.self) & 1 != 0
+    change = try SizeChange(
+      count: Int(input.number(Int8.self)), byteCount: Int(input.number(Int64.self)))
+    guard try input.number(UInt8.self) == Commit.kind else { throw ActorShard.Stale() }
+  }
+}

@@ -11,6 +11,7 @@ final class Turn: @unchecked Sendable {
     var effects: TurnEffects?
     var awaited: [ActorAddress] = []
     var deletedState: DeletedState?
+    var doom: String?
   }
 
   /// The part that a run had in the crash of a node.
@@ -26,14 +27,21 @@ final class Turn: @unchecked Sendable {
   private(set) var actor = ActorAddress(type: "", key: "")
   var method = ""
   var appVersion: Int32 = 1
+  /// Whether all nodes read a `DurableArray` whose slots have gaps.
+  var allowsGaps = false
   /// The actors whose methods wait for this one, outermost first.
   private(set) var callers: [ActorAddress] = []
   private let storage = Lock(Storage())
   /// Atomic, because a signal handler sets it.
   private let rawBlame = Atomic<UInt8>(0)
+  private let isDoomed = Atomic(false)
 
   func begin(_ actor: ActorAddress, callers: [ActorAddress]) {
-    storage.withLock { $0.isRunning = true }
+    storage.withLock {
+      $0.isRunning = true
+      $0.doom = nil
+    }
+    isDoomed.store(false, ordering: .relaxed)
     self.actor = actor
     self.callers = callers
     blame = nil
@@ -46,6 +54,15 @@ final class Turn: @unchecked Sendable {
       if storage.effects == nil { storage.effects = TurnEffects() }
       change(&storage.effects!)
       return true
+    }
+  }
+
+  /// Set if the method has seen a stand-in for an entry; see `LazyEntries`. It then fails, as do its calls.
+  var doom: String? {
+    get { isDoomed.load(ordering: .relaxed) ? storage.withLock { $0.doom } : nil }
+    set {
+      storage.withLock { $0.doom = newValue }
+      isDoomed.store(true, ordering: .relaxed)
     }
   }
 

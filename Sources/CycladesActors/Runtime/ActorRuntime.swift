@@ -31,6 +31,12 @@ final class ActorRuntime {
   var slots = WorkPool()
   /// Set before the start, if there is a limit.
   var memory: MemoryLimit?
+  /// Set before the start.
+  var budget: StorageBudget!
+  private(set) lazy var reader = RunReader(reactor)
+  /// By shard, the blocks that activations and idempotency keys have read from runs.
+  var coldReadCounts: [Int]
+  var listings = KeyListings()
   /// The log time of actors in memory, which their test controls.
   var manualTime: UInt64?
   private(set) var kinds: [String: ActorKind] = [:]
@@ -90,6 +96,7 @@ final class ActorRuntime {
     callNanosecondsMax = (Instant(nanoseconds: 0) + options.callTimeout).nanoseconds
     terms = Array(repeating: nil, count: options.shards)
     isWoken = Array(repeating: false, count: options.shards)
+    coldReadCounts = Array(repeating: 0, count: options.shards)
   }
 
   /// - Parameter siblings: All runtimes of the node, of which this has that `index`.
@@ -125,6 +132,7 @@ final class ActorRuntime {
     isFlushScheduled = true
     frames = Frames { _, _ in }
     limiter = nil
+    reader.stop()
     for term in terms { term?.end() }
     calls.take()?.abandon()
     workers.take()?.stop()
@@ -142,6 +150,7 @@ final class ActorRuntime {
     guard let workers else { return }
     let start = reactor.clock
     crashes?.tick(workers, terms.compactMap { $0?.leader })
+    tickBudget()
     let ledCount = max(1, terms.count { $0 != nil }) * siblings.count
     for shard in stride(from: index, to: terms.count, by: siblings.count) {
       term(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
@@ -160,6 +169,18 @@ final class ActorRuntime {
     let end = reactor.clock
     let next = end + min((end - start) * Self.tickPauseFactor, Self.tickPauseMax)
     reactor.schedule(after: max(Self.tickInterval, next - reactor.now), tick)
+  }
+
+  private func tickBudget() {
+    for notice in budget.tick(access.runStatus, reactor: index, at: reactor.now) {
+      for peer in access.reachableNodes where peer != node { send(notice, about: 0, to: peer) }
+    }
+    var (all, recent) = (0, 0)
+    for case let scheduler? in terms.lazy.map({ $0?.leader?.scheduler }) {
+      all += scheduler.activeByteCount
+      recent += scheduler.recentByteCount
+    }
+    budget.noteActive(byteCount: all, recentByteCount: recent)
   }
 
   /// About the time that the next log entry would have.
@@ -193,7 +214,7 @@ final class ActorRuntime {
     for case let (shard, term?) in terms.enumerated() {
       counts.active += term.leader?.scheduler.activeCount ?? 0
       let state = access.machine(of: UInt32(shard))?.state
-      counts.stored += state?.states.count ?? 0
+      counts.stored += state?.actorCount ?? 0
       counts.setAside += state?.held?.setAside.entries.count ?? 0
     }
     return counts

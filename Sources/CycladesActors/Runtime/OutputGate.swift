@@ -36,6 +36,9 @@ final class OutputGate {
   /// Whether all uncommitted records go into the log in format 2.
   private(set) var isUpgraded: Bool
 
+  /// Whether records wait because a node's disk is behind with its runs.
+  private(set) var isThrottled = false
+
   private static let lingerTime = Duration.milliseconds(1)
 
   // Made once, because a closure is an allocation.
@@ -125,6 +128,8 @@ final class OutputGate {
   ///   briefly for them, or a busy actor's commits would get only every second batch.
   func proposeNext(expectsWork: Bool) {
     guard flight == .none, let batch = batches.first else { return }
+    isThrottled = runtime.budget.isDiskSlow && batch.command.byteCount > 0
+    if isThrottled { return }
     if expectsWork, batch.works.isEmpty, open === batch {
       if lingersUntil == nil {
         lingersUntil = runtime.reactor.now + Self.lingerTime

@@ -85,6 +85,9 @@ final class RecordRouter: ShardObserver {
         to: sender)
     case .pending(let id): runtime.calls.confirmed(id, in: shard, by: sender)
     case .memory(let isFull): runtime.memory?.note(sender, isFull: isFull, at: runtime.reactor.now)
+    case .alarm(let number, let isRaised):
+      guard let alarm = StorageBudget.Alarm(rawValue: number) else { return }
+      runtime.budget.alarms.note(alarm, of: sender, isRaised: isRaised, at: runtime.reactor.now)
     case .probe(let path, let turn):
       if let leader = runtime.leader(of: shard) {
         return DeadlockProbe(path: path, run: turn).arrive(at: leader, runtime)

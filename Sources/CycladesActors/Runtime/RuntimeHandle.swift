@@ -18,6 +18,7 @@ final class RuntimeHandle: Sendable {
   }
 
   private let mailbox: Mailbox
+  private let isSimulated: Bool
   private let runtime: Confined<ActorRuntime>
   private let inbox = Lock(Inbox())
   // Made once, because a closure is an allocation.
@@ -27,6 +28,7 @@ final class RuntimeHandle: Sendable {
 
   init(_ runtime: ActorRuntime) {
     mailbox = runtime.reactor.mailbox
+    isSimulated = runtime.reactor.isSimulated
     let runtime = Confined(runtime)
     self.runtime = runtime
     onCalls = { [inbox] _ in runtime.value.takeCalls(from: inbox) }
@@ -63,6 +65,17 @@ final class RuntimeHandle: Sendable {
   func call<Value: Sendable>(_ body: @escaping @Sendable (ActorRuntime) -> Value) async -> Value? {
     await Resumption<Value?>.wait { caller in
       post({ caller.resume(body($0)) }, orDropped: { caller.resume(nil) })
+    }
+  }
+
+  /// Runs work that blocks on a thread of its own, or at once in a simulation, where it is `nil` if the
+  /// reactor has ended.
+  nonisolated(nonsending) func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value)
+    async -> Value?
+  {
+    if isSimulated { return isRunning ? work() : nil }
+    return await Resumption<Value?>.wait { caller in
+      if !startThread(name: "scan", { caller.resume(work()) }) { caller.resume(work()) }
     }
   }
 

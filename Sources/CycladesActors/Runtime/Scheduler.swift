@@ -1,4 +1,5 @@
 import CycladesReplicated
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 
@@ -15,6 +16,9 @@ final class Scheduler {
   /// Those whose work a drain holds back.
   private var held: [Activation] = []
   private(set) var runningCount = 0
+  /// The actors whose states are being read from runs.
+  private var readingCount = 0
+  private var isStopped = false
   /// The last event that was searched for arrivals.
   private var arrivalsThrough: UInt64 = 0
   private var scratch = Reply()
@@ -32,7 +36,14 @@ final class Scheduler {
   }
 
   var activeCount: Int { activations.count }
-  var isIdle: Bool { runningCount == 0 && ready.isEmpty }
+  var activeByteCount: Int { activations.byteCount }
+  var estimatedByteCount: Int { activations.estimatedByteCount }
+  var recentByteCount: Int { activations.recentByteCount }
+  var isIdle: Bool { runningCount == 0 && readingCount == 0 && ready.isEmpty }
+
+  func weigh(_ activation: Activation) {
+    activations.weigh(activation, atMost: runtime.budget.actorBytesMax)
+  }
 
   func use(_ name: RawSpan) -> Activation {
     activations.use(name) {
@@ -108,12 +119,14 @@ final class Scheduler {
       wake(activation)
     }
     var evicted = activations.evictIfDue(
-      at: now, after: runtime.options.idleTimeout, countMax: activationsMax)
+      at: now, after: runtime.options.idleTimeout, countMax: activationsMax,
+      isOverBudget: runtime.budget.isOverBudget)
     runtime.workers?.discard(&evicted)
   }
 
   /// Cancels the methods that run, and evicts all actors.
   func stop() {
+    isStopped = true
     runtime.cancelJobs(of: shard)
     runtime.limiter?.releaseAll(of: shard)
     var instances = activations.takeInstances()
@@ -131,7 +144,8 @@ final class Scheduler {
     if ready.isEmpty { return true }
     let now = runtime.reactor.now
     var replica: ActorShard?
-    let room = runtime.memory?.room ?? .max
+    let room = runtime.budget.isDiskFull ? 0 : runtime.memory?.room ?? .max
+    let isAtVersion8 = isUpgraded && runtime.access.runStatus != nil
     let (limiter, drainAdmits) = (runtime.limiter, runtime.drains.admission(in: shard, runtime))
     // A permit that is passed on makes another actor ready.
     var position = 0
@@ -157,6 +171,7 @@ final class Scheduler {
         activation.callCount -= 1
         expired(activation.queue.popFirst()!, activation)
       }
+      if activation.instance == nil, !load(activation, from: replica!) { continue }
       var admits = drainAdmits
       if admits != nil {
         if !exchange(&activation.isHeld, with: true) { held.append(activation) }
@@ -175,13 +190,11 @@ final class Scheduler {
         swap(&activation.job, &activation.queue)
       }
       if activation.job.isEmpty { continue }
-      if activation.instance == nil {
-        runtime.counts.activations += 1
-        activation.storedState = activation.name.withBytes { replica!.states.state(of: $0) }
-      }
+      if activation.instance == nil { runtime.counts.activations += 1 }
+      activation.load = .none
       activation.rules = .init(
         runsCalls: runsCalls, runsAhead: runsAhead, refusals: refusals,
-        allowsDeltas: isUpgraded, appVersion: appVersion,
+        allowsDeltas: isUpgraded, isAtVersion8: isAtVersion8, appVersion: appVersion,
         commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count,
         room: room)
       activation.prefersMessage = runsCalls
@@ -191,6 +204,76 @@ final class Scheduler {
     }
     ready.removeAll(keepingCapacity: true)
     return true
+  }
+
+  // MARK: Loading
+
+  /// Gets the stored state of an actor without uncommitted changes. False while it is being read, and
+  /// nothing can change it meanwhile.
+  private func load(_ activation: Activation, from replica: ActorShard) -> Bool {
+    guard activation.load == .none else { return activation.load == .done }
+    if let known = activation.footprint.state {
+      activation.storedState = .success(known)
+      activation.load = .done
+      return true
+    }
+    switch activation.name.withBytes(replica.locate) {
+    case .memory(let state):
+      loaded(state, into: activation)
+      activation.footprint.bufferedAt = replica.runs.sealCount
+    case .runs(var lookup):
+      guard lookup.finishWithoutReading(), lookup.value == nil, lookup.deltas.isEmpty else {
+        read(lookup, into: activation)
+        break
+      }
+      loaded(nil, into: activation)
+    }
+    return activation.load == .done
+  }
+
+  private func loaded(_ state: StoredState?, into activation: Activation) {
+    activation.storedState = .success(state)
+    activation.footprint = Footprint(state)
+    activation.load = .done
+    weigh(activation)
+  }
+
+  private func read(_ lookup: RunLookup, into activation: Activation) {
+    activation.load = .reading
+    readingCount += 1
+    var isInline = true
+    runtime.reader.finish(lookup) { found in
+      let deltas = found.deltas
+      let state = (found.value ?? (deltas.isEmpty ? nil : .empty))?.withBytes {
+        StoredState(row: $0, deltas: deltas.rawSpan)
+      }
+      return (state: state, deltaByteCount: deltas.count, readCount: found.readCount)
+    } done: { [self] result in
+      if isStopped { return }
+      switch result {
+      case .success(let found):
+        loaded(found.state, into: activation)
+        activation.footprint.deltaByteCount = found.deltaByteCount
+        runtime.coldReadCounts[Int(shard)] += found.readCount
+      case .failure where runtime.bug == .damageIsAbsence: loaded(nil, into: activation)
+      case .failure(let error) where error.isPermanent:
+        activation.storedState = .failure(error)
+        activation.load = .done
+      case .failure: return awaitRepair(activation)
+      }
+      readingCount -= 1
+      if !isInline { wake(activation) }
+    }
+    isInline = false
+  }
+
+  private func awaitRepair(_ activation: Activation) {
+    runtime.reactor.schedule(after: RunError.retryInterval) { [self] in
+      if isStopped { return }
+      readingCount -= 1
+      activation.load = .none
+      wake(activation)
+    }
   }
 
   private func takeMessages(of activation: Activation, _ mailbox: ActorMailbox?, runsAhead: Bool) {

@@ -1,4 +1,5 @@
 import CycladesReplicated
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 import DequeModule
@@ -17,6 +18,7 @@ final class ShardLeader {
   private(set) var hasResigned = false
   private let runtime: ActorRuntime
   private let relay: MessageRelay
+  private var sealer: Sealer
   private(set) var calls = IncomingCalls()
   private var hasNewEvents = false
   private var identified = IdentifiedCalls()
@@ -33,6 +35,7 @@ final class ShardLeader {
     epoch = machine.state.epoch
     startedAt = runtime.reactor.now
     gate = OutputGate(shard, machine.state, runtime)
+    sealer = Sealer(gate, machine.state)
     scheduler = Scheduler(shard, machine, runtime)
     relay = MessageRelay(shard, machine, gate, runtime)
   }
@@ -62,7 +65,8 @@ final class ShardLeader {
 
   func tick(activationsMax: Int) {
     guard let machine else { return resign() }
-    if !gate.isUpgraded { runtime.wake(shard) }
+    if !gate.isUpgraded || gate.isThrottled { runtime.wake(shard) }
+    sealer.tick(machine, runtime.budget, at: runtime.reactor.now)
     calls.expire(at: runtime.reactor.now)
     scheduler.tick(activationsMax: activationsMax)
     relay.tick(machine)
@@ -143,10 +147,52 @@ final class ShardLeader {
     scheduler.wake(activation)
   }
 
-  /// Queues a call with a `CallIdentity`; false if it was answered instead.
+  /// Queues a call with a `CallIdentity`, or looks for its key in the runs; false if it was answered.
   private func admit(_ work: Work, _ activation: Activation) -> Bool {
+    if let key = work.key, let machine, machine.state.cold != nil,
+      machine.keptResult(work.identity!, of: activation.actor, at: runtime.logTime) == nil,
+      case let lookups = machine.state.lookups(of: key, of: activation.actor), !lookups.isEmpty
+    {
+      runtime.later { [self] in search(lookups[...], for: work, activation) }
+      return true
+    }
+    return admit(work, activation, sealedReply: nil)
+  }
+
+  /// No other call with this key runs meanwhile, so what the runs lack stays absent.
+  private func search(_ lookups: ArraySlice<RunLookup>, for work: Work, _ activation: Activation) {
+    let (identity, id) = (work.identity!, work.call!.id)
+    func end(with reply: NodeMessage?) {
+      if !admit(work, activation, sealedReply: reply) { admitDuplicates(of: identity, activation) }
+    }
+    if hasResigned { return }
+    guard let lookup = lookups.first else { return end(with: nil) }
+    runtime.reader.finish(lookup, decode: { $0 }) { [self] result in
+      if hasResigned { return }
+      switch result {
+      case .success(let found):
+        runtime.coldReadCounts[Int(shard)] += found.readCount
+        guard let kept = found.value, found.deadline > runtime.logTime else {
+          return search(lookups.dropFirst(), for: work, activation)
+        }
+        end(with: .answer(id, kept, isFinal: true))
+      case .failure(let error) where error.isPermanent:
+        // An earlier attempt may have committed.
+        end(with: .answer(id, error.result(.unknown).encoded, isFinal: false))
+      case .failure:
+        runtime.reactor.schedule(after: RunError.retryInterval) { [self] in
+          if !hasResigned, !admit(work, activation) { admitDuplicates(of: identity, activation) }
+        }
+      }
+    }
+  }
+
+  private func admit(_ work: Work, _ activation: Activation, sealedReply: NodeMessage?) -> Bool {
     let call = work.call!
-    guard let reply = reply(insteadOfRunning: work.identity!, call.id, of: activation.actor) else {
+    guard
+      let reply = sealedReply
+        ?? reply(insteadOfRunning: work.identity!, call.id, of: activation.actor)
+    else {
       activation.queue.append(work)
       scheduler.wake(activation)
       return true
@@ -272,13 +318,20 @@ final class ShardLeader {
       work.fail(
         .failure(.tooLarge, "its result has \(work.result.count) bytes, above `commandBytesMax`"))
     }
-    let state = work.state.take()
-    gate.append(byteCount: activation.name.count + work.byteCount + keyByteCount) {
+    var state = work.state.take()
+    let (isDelta, stateByteCount) = (state?.isDelta == true, state?.bytes.count ?? 0)
+    let prefix = sealer.prefix(for: &state, work, of: activation, at: runtime.reactor.now)
+    let stagedByteCount = prefix?.isStaged == true ? stateByteCount : 0
+    gate.append(byteCount: activation.name.count + work.byteCount + keyByteCount - stagedByteCount)
+    {
+      prefix?.append(to: &$0)
       Commit.append(
         name: activation.name, call: work.clientCall ?? work.call?.id, result: work.result,
         consumed: work.message?.number ?? 0, state: state, effects: work.effects, key: work.keptKey,
         to: &$0)
     }
+    if isDelta { sealer.rebaseIfDue(activation, runtime.budget) }
+    scheduler.weigh(activation)
     work.call?.isCommitting = true
     runtime.counts.commits += 1
   }
@@ -335,8 +388,10 @@ final class ShardLeader {
   /// Counts a message's failure in the log. Without a limit only the first is counted, which tells
   /// senders that the mailbox is stuck.
   func recordFailure(of work: Work) {
-    // It only waits for room.
-    if case .failure(.memoryLimit, _, _) = CallResult(decoding: work.result), work.blame == nil {
+    // It only waits for room, or for a repair.
+    if case .failure(let code, _, _) = CallResult(decoding: work.result), work.blame == nil,
+      code == .memoryLimit || code == .damaged
+    {
       return
     }
     let countMax = failuresMax(of: work)

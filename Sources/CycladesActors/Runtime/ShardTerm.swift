@@ -27,6 +27,7 @@ final class ShardTerm {
   private var needsEpoch: Bool {
     guard early.isEmpty, let machine else { return !early.isEmpty }
     return machine.state.hasMessages || MessageRelay.hasBacklog(machine) || canUpgrade
+      || Sealer.dueSeal(machine, runtime.budget) != nil
   }
 
   private var canUpgrade: Bool {
@@ -42,7 +43,7 @@ final class ShardTerm {
   }
 
   func tick(activationsMax: Int) {
-    if runtime.memory != nil { expireKeys() }
+    expireKeys()
     guard let leader else { return claimIfNeeded() }
     if !leader.gate.isUpgraded, canUpgrade, !exchange(&isUpgrading, with: true) {
       upgrade { [self] _ in isUpgrading = false }
@@ -63,8 +64,11 @@ final class ShardTerm {
   /// that has been made changes nothing else.
   private func expireKeys() {
     let slackMilliseconds: UInt64 = 1000
-    guard let machine, machine.state.isUpgraded, let expiry = machine.effects.nextKeyExpiry,
-      expiry + slackMilliseconds <= runtime.logTime, !exchange(&isExpiring, with: true)
+    guard let machine, machine.state.isUpgraded else { return }
+    let buffered = runtime.memory == nil ? nil : machine.effects.nextKeyExpiry
+    let expiry = min(buffered ?? .max, machine.state.cold?.nextKeyExpiry ?? .max)
+    guard expiry < .max, expiry + slackMilliseconds <= runtime.logTime,
+      !exchange(&isExpiring, with: true)
     else { return }
     upgrade { [self] _ in isExpiring = false }
   }

@@ -54,10 +54,33 @@ struct ActorStates: Sendable {
     let index = index(adding: name.extracting(type))
     types[index].table.update(name.extracting(key)) { page, row in
       guard isDelta else { return page.setState(at: row, to: bytes) }
-      page.updateState(at: row) { state in
-        // A delta that does not fit must neither stop the shard nor pass for applied. Without its
-        // bytes, the actor fails to activate.
-        do { try Delta.apply(bytes, to: &state) } catch { state.bytes = .empty }
+      page.updateState(at: row) { $0.apply(delta: bytes) }
+    }
+  }
+
+  func contains(_ name: RawSpan) -> Bool {
+    let (type, key) = Self.split(name)
+    return index(of: name.extracting(type)).map { types[$0].table.contains(name.extracting(key)) }
+      ?? false
+  }
+
+  /// Adds bytes to those of a row, after their 32-bit size.
+  mutating func append(sized bytes: RawSpan, to name: RawSpan) {
+    let (type, key) = Self.split(name)
+    let index = index(adding: name.extracting(type))
+    types[index].table.update(name.extracting(key)) { page, row in
+      page.updateState(at: row) { $0.bytes.append(sized: bytes) }
+    }
+  }
+
+  /// Takes the states that `other` does not have.
+  func forEachState(
+    notIn other: ActorStates, _ body: (_ type: SmallBytes, _ key: SmallBytes, StoredState) -> Void
+  ) {
+    for (name, table) in types {
+      let hiding = name.withBytes(other.index).map { other.types[$0].table }
+      table.forEachState { key, state in
+        if key.withBytes({ hiding?.contains($0) }) != true { body(name, key, state) }
       }
     }
   }
@@ -92,7 +115,7 @@ struct ActorStates: Sendable {
   }
 
   /// Each part follows its 32-bit size.
-  private static func split(_ name: RawSpan) -> (type: Range<Int>, key: Range<Int>) {
+  static func split(_ name: RawSpan) -> (type: Range<Int>, key: Range<Int>) {
     var input = ByteReader(name)
     let end = 4 + Int(input.read(UInt32.self)!)
     return (4..<end, end + 4..<name.byteCount)

@@ -8,6 +8,8 @@ struct ChangeRequest: Sendable {
   var deletedState: DeletedState?
   /// False while the shard is in format 1.
   var allowsDeltas = false
+  /// Whether a migration may take several log entries, as from cluster version 8 on.
+  var allowsStaging = false
   /// What the rest of the commit leaves of `commandBytesMax`.
   var changeBytesMax = Int.max
   var stateBytesMax = Int.max

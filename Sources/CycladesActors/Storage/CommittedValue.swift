@@ -36,6 +36,14 @@ struct CommittedCollection {
   /// By height, the number of entries that have collections.
   private var heights: [Int: Int] = [:]
 
+  init() {}
+
+  /// Of entries that stay encoded, and have no collections.
+  init(encoded tree: SlotTree) {
+    entries.tree = tree
+    byteCount = tree.storedByteCount - tree.count * StoredState().entryByteCount
+  }
+
   var height: Int { 1 + (heights.keys.max() ?? 0) }
 
   func value(at slot: Int) -> CommittedValue? { values[slot]?.value(as: CommittedValue.self) }

@@ -121,3 +121,11 @@ extension FastDecoder {
     return Int(bits >> 1) ^ -Int(bits & 1)
   }
 }
+
+extension StoredState {
+  /// A delta that does not fit must neither stop the shard nor pass for applied. Without its bytes,
+  /// the actor fails to activate.
+  mutating func apply(delta: RawSpan) {
+    do { try Delta.apply(delta, to: &self) } catch { bytes = .empty }
+  }
+}

@@ -122,7 +122,7 @@ struct DeltaWriter {
     func set(_ slot: Int, _ leaf: SlotTree.Leaf) throws {
       path.append(slot)
       defer { path.removeLast() }
-      let entry = leaf.value(as: Collection.Entry.self)
+      let entry = collection.entries.value(of: leaf, as: Collection.Entry.self)
       var old = base.value(at: slot)
       // A stale entry that is visited only because it is volatile waits for its turn.
       let defersMigration =

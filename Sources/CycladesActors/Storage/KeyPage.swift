@@ -2,6 +2,8 @@
 struct KeyCursor: Codable, Sendable {
   var table: UInt64
   var hash: UInt32
+  /// The last key of a sorted page. Clients of Cyclades 0.4.0 drop it, and send only `table` back.
+  var after: String?
 }
 
 /// Some keys of a shard's actors of one type. It may be empty before the end.
@@ -9,6 +11,8 @@ struct KeyPage: Codable, Sendable {
   var keys: [String]
   /// `nil` at the end.
   var next: KeyCursor?
+  /// Set by a shard with runs. Any of its replicas can continue, and repeats no key.
+  var isSorted: Bool?
 
   /// Bounds the reactor's time for a page. Each key and each bucket counts with the `overhead`.
   static let bytesTarget = 128 << 10

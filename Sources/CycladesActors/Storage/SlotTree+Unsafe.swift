@@ -14,7 +14,12 @@ struct SlotTree: @unchecked Sendable {
     private let size = Atomic(0)
 
     /// The size of the value's encoding; 0 until it is noted.
-    final var byteCount: Int { size.load(ordering: .relaxed) }
+    final var byteCount: Int {
+      isEncoded ? value(as: StoredState.self).bytes.count : size.load(ordering: .relaxed)
+    }
+
+    /// Whether it holds a `StoredState`.
+    final var isEncoded: Bool { type(of: self) == Box<StoredState>.self }
 
     /// The first size stays, so that each actor that shares the leaf subtracts what it has added.
     final func note(byteCount: Int) {
@@ -37,9 +42,12 @@ struct SlotTree: @unchecked Sendable {
 
   private final class Branch: Node {
     var children = InlineArray<16, Node?>(repeating: nil)
+    /// Of the leaves below it.
+    var count = 0
 
     override func copy() -> Node {
       let copy = Branch()
+      copy.count = count
       for index in 0..<16 { copy.children[index] = children[index] }
       return copy
     }
@@ -82,9 +90,7 @@ struct SlotTree: @unchecked Sendable {
     }
     set {
       if newValue == nil, self[slot] == nil { return }
-      var wasEmpty = false
-      update(slot) { wasEmpty = exchange(&$0, with: newValue) == nil }
-      count += newValue == nil ? -1 : wasEmpty ? 1 : 0
+      update(slot) { $0 = newValue }
     }
   }
 
@@ -110,27 +116,53 @@ struct SlotTree: @unchecked Sendable {
       bits = 4
     }
     while !covers(position) { grow() }
-    Self.update(&root, bits: bits, position, change)
+    count += Self.update(&root, bits: bits, position, change)
   }
 
+  /// Returns the change of the number of leaves.
   private static func update(
     _ node: inout Node?, bits: Int, _ position: Int, _ change: (inout Node?) -> Void
-  ) {
-    if bits == 0 { return change(&node) }
+  ) -> Int {
+    if bits == 0 {
+      let before = node == nil ? 0 : 1
+      change(&node)
+      return (node == nil ? 0 : 1) - before
+    }
     if !isKnownUniquelyReferenced(&node) { node = node?.copy() ?? Branch() }
     let (parent, index) = (branch(node!), position >> (bits - 4) & 15)
-    update(&parent.children[index], bits: bits - 4, position, change)
-    if parent.children[index] == nil, (0..<16).allSatisfy({ parent.children[$0] == nil }) {
-      node = nil
-    }
+    let growth = update(&parent.children[index], bits: bits - 4, position, change)
+    parent.count += growth
+    if parent.count == 0 { node = nil }
+    return growth
   }
 
   private mutating func grow() {
     let parent = Branch()
     parent.children[base >> bits & 15] = root
+    parent.count = count
     root = parent
     bits += 4
     base = (base >> bits) << bits
+  }
+
+  /// The slot that has `rank` occupied ones before it.
+  func slot(atRank rank: Int) -> Int {
+    precondition((0..<count).contains(rank))
+    var (node, position, rest) = (Self.branch(root!), base, rank)
+    for shift in stride(from: bits - 4, through: 0, by: -4) {
+      for index in 0..<16 {
+        guard let child = node.children[index] else { continue }
+        let count = shift == 0 ? 1 : Self.branch(child).count
+        guard rest < count else {
+          rest -= count
+          continue
+        }
+        position += index << shift
+        if shift > 0 { node = Self.branch(child) }
+        break
+      }
+    }
+    return position - Self.bias
   }
 
   /// The first occupied slot that is not below `slot`.

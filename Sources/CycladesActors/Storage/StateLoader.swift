@@ -19,6 +19,14 @@ final class StateLoader: ReferenceResolver {
   /// Whether a migration gives another value each time, as with `UUID()`.
   private(set) var dependsOnChance = false
 
+  /// Set to leave large collections encoded. It hears of an entry that fails later.
+  var onLazyFailure: (@Sendable (any Error) -> Void)?
+
+  /// Whether a collection that could have stayed encoded has entries of an earlier release.
+  var hasLargeStaleCollection: Bool {
+    committed.contains { $0.entries.tree.count >= LazyEntries.countMin && !$0.stale.isEmpty }
+  }
+
   var scope: ReferenceScope { stored.collections.isEmpty && path.isEmpty ? .none : .durable }
 
   init(
@@ -117,25 +125,8 @@ final class StateLoader: ReferenceResolver {
   {
     var codec = StateCodec<Collection.Entry>.codable()
     codec.dropped = dropped
-    var result = CommittedCollection()
-    result.isVolatile = !ValueSemantics.hold(for: Collection.Entry.self)
-    try stored.collections[ordinal].forEachLeaf { slot, leaf in
-      let source = leaf.value(as: StoredState.self)
-      let entry: Collection.Entry
-      var value = CommittedValue(bytes: source.bytes)
-      if codec.isLossless, source.collections.isEmpty {
-        entry = try source.bytes.withBytes { try codec.decode($0) }
-      } else {
-        let loader = StateLoader(
-          source, dropping: dropped, initialValues: initialValues.map { _ in [] },
-          path: path + [ordinal, slot])
-        (entry, value) = try loader.load(codec)
-        if loader.dependsOnChance { dependsOnChance = true }
-      }
-      let box = SlotTree.Box(entry)
-      result.entries.tree[slot] = box
-      value.bytes.withBytes { result.add(box, at: slot, $0, value) }
-    }
+    var result =
+      try openLazily(Collection.self, at: ordinal, codec) ?? decodeAll(at: ordinal, codec)
     let lineage = Lineage()
     lineage.path.withLock { [path] in $0 = path + [ordinal] }
     result.entries.lineage = lineage
@@ -143,5 +134,70 @@ final class StateLoader: ReferenceResolver {
     opened[ordinal] = collection
     committed[ordinal] = result
     return collection
+  }
+
+  private func decodeAll<Entry>(at ordinal: Int, _ codec: StateCodec<Entry>) throws
+    -> CommittedCollection
+  {
+    var result = CommittedCollection()
+    result.isVolatile = !ValueSemantics.hold(for: Entry.self)
+    try stored.collections[ordinal].forEachLeaf { slot, leaf in
+      let (entry, value, dependsOnChance) = try Self.decode(
+        entry: leaf.value(as: StoredState.self), codec, hasDefaults: initialValues != nil,
+        path: path + [ordinal, slot])
+      if dependsOnChance { self.dependsOnChance = true }
+      let box = SlotTree.Box(entry)
+      result.entries.tree[slot] = box
+      value.bytes.withBytes { result.add(box, at: slot, $0, value) }
+    }
+    return result
+  }
+
+  @inline(__always) private static func decode<Entry>(
+    entry source: StoredState, _ codec: StateCodec<Entry>, hasDefaults: Bool,
+    path: @autoclosure () -> [Int]
+  ) throws -> (entry: Entry, value: CommittedValue, dependsOnChance: Bool) {
+    if codec.isLossless, source.collections.isEmpty {
+      let entry = try source.bytes.withBytes { try codec.decode($0) }
+      return (entry, CommittedValue(bytes: source.bytes), false)
+    }
+    let loader = StateLoader(
+      source, dropping: codec.dropped, initialValues: hasDefaults ? [] : nil, path: path())
+    let (entry, value) = try loader.load(codec)
+    return (entry, value, loader.dependsOnChance)
+  }
+
+  /// `nil` if all entries must be decoded now: to be migrated, or to be compared after each method.
+  private func openLazily<Collection: DurableCollection>(
+    _: Collection.Type, at ordinal: Int, _ codec: StateCodec<Collection.Entry>
+  ) throws -> CommittedCollection? {
+    let tree = stored.collections[ordinal]
+    guard let onLazyFailure, tree.count >= LazyEntries.countMin, Collection.opensLazily,
+      initialValues == nil, ValueSemantics.hold(for: Collection.Entry.self)
+    else { return nil }
+    var isFlat = true
+    tree.forEachLeaf { if !$1.value(as: StoredState.self).collections.isEmpty { isFlat = false } }
+    guard isFlat else { return nil }
+
+    let sampleCount = 16
+    let samples = try (0..<sampleCount).map { number in
+      let slot = tree.slot(atRank: number * (tree.count - 1) / (sampleCount - 1))
+      return try Self.decode(
+        entry: tree[slot]!.value(as: StoredState.self), codec, hasDefaults: false, path: [0])
+    }
+    if samples.contains(where: \.value.isStale) { return nil }
+    var result = CommittedCollection(encoded: tree)
+    result.entries.decoder = LazyEntries(
+      tree, standIn: SlotTree.Box(samples[0].entry), onFailure: onLazyFailure
+    ) { source in
+      let decoded =
+        try (try? Self.decode(entry: source, codec, hasDefaults: false, path: [0]))
+        ?? Self.decode(entry: source, codec, hasDefaults: true, path: [0])
+      guard !decoded.dependsOnChance else {
+        throw StateCodingError("its migration is random, and must be stored first")
+      }
+      return SlotTree.Box(decoded.entry)
+    }
+    return result
   }
 }

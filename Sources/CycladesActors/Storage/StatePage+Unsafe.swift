@@ -20,6 +20,8 @@ struct StatePage: Sendable {
   private var outOfLine: [StoredState?] = []
 
   private static var inlineBytesMax: Int { 256 }
+  /// What a row takes beside its key and its state.
+  static var rowOverhead: Int { Header.size }
 
   private subscript(row: Int) -> Header {
     get { unsafe bytes.rawSpan.unsafeLoadUnaligned(fromByteOffset: row, as: Header.self) }

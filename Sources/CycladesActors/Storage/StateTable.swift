@@ -28,6 +28,8 @@ struct StateTable: Sendable {
     return (hash, page, pages[page].row(of: key, hash: hash))
   }
 
+  func contains(_ key: RawSpan) -> Bool { find(key).row != nil }
+
   func state(of key: RawSpan) -> StoredState? {
     let (_, page, row) = find(key)
     return row.map { pages[page].state(at: $0) }

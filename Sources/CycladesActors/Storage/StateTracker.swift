@@ -30,9 +30,10 @@ struct StateTracker {
 
   init<State>(
     _ stored: StoredState, _ codec: StateCodec<State>, initialValues: [[UInt8]]? = nil,
-    install: (State) -> State
+    onLazyFailure: (@Sendable (any Error) -> Void)? = nil, install: (State) -> State
   ) throws {
     let loader = StateLoader(stored, dropping: codec.dropped, initialValues: initialValues)
+    loader.onLazyFailure = onLazyFailure
     committed = try loader.load(codec, install: install).1
     wasStored = true
     if committed.isStale || committed.hasStaleEntries {
@@ -65,11 +66,20 @@ struct StateTracker {
       // A state above a lowered limit may still shrink.
       if bytes.byteCount > request.stateBytesMax, bytes.byteCount > committed.bytes.count {
         throw Refusal.tooLarge(
-          "its state would have \(bytes.byteCount) bytes, above `stateBytesMax`")
+          "its state would have \(bytes.byteCount) bytes, above `stateBytesMax`"
+            + (codec.isIncremental || committed.collections.isEmpty
+              ? ""
+              : "; a codec of its own stores durable collections whole, so migrate it with "
+                + "`.codable().migrating(from:)`"))
+      }
+      // A migration may rewrite everything, and no method could spread that over several calls.
+      var whole = request
+      if request.allowsStaging, wasStored, committed.isStale {
+        whole.changeBytesMax = request.stateBytesMax + min(request.collectionBytesMax, 1 << 40) * 2
       }
       do {
         if !codec.isLossless { try check(state, codec, bytes, collections) }
-        if collections.isEmpty { return try replace(with: bytes, request) }
+        if collections.isEmpty { return try replace(with: bytes, whole) }
         if origin == .code, wasStored, !request.deletes,
           isMigrationOnly(bytes, collections, codec.dropped)
         {
@@ -82,7 +92,7 @@ struct StateTracker {
         {
           return change
         }
-        return try advance(to: bytes, collections, codec.dropped, request, migrates: false)
+        return try advance(to: bytes, collections, codec.dropped, whole, migrates: false)
       } catch  where wasStored && isSame && !request.deletes {
         // What an earlier release has stored, unchecked or under other limits, can still be read.
         return nil

@@ -19,6 +19,8 @@ enum NodeMessage: Sendable {
   case pending(CallID)
   /// Whether the sender has reached `storedBytesMax`.
   case memory(isFull: Bool)
+  /// Whether the sender raises a `StorageBudget.Alarm`. Sent only at cluster version 8.
+  case alarm(UInt8, isRaised: Bool)
 
   /// Release 0.3.0 ignores such a message, and the rest of its frame.
   var endsFrame: Bool {
@@ -50,6 +52,8 @@ enum NodeMessage: Sendable {
     case .memory(let isFull):
       output.append(UInt8(8))
       output.append(UInt8(isFull ? 1 : 0))
+    case .alarm(let alarm, let isRaised):
+      output.append(contentsOf: [9, alarm, isRaised ? 1 : 0] as [UInt8])
     case .probe(let path, let turn):
       output.append(UInt8(3))
       output.append(littleEndian: turn)
@@ -79,6 +83,7 @@ enum NodeMessage: Sendable {
     case 6: self = .inquiry(try CallID(from: &input))
     case 7: self = .pending(try CallID(from: &input))
     case 8: self = .memory(isFull: try input.number(UInt8.self) != 0)
+    case 9: self = try .alarm(input.number(), isRaised: input.number(UInt8.self) != 0)
     default: throw ReplicationError(.incompatibleVersion, "the kind \(kind) is unknown")
     }
   }

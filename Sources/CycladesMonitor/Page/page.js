@@ -16,8 +16,10 @@
  *   jobs: {id: string, name: string, state: string, maps: number, mapsDone: number, parts: number, partsDone: number}[],
  *   tasks: {job: string, task: string, attempt: number, worker: string, milliseconds: number}[]}} Jobs
  * @typedef {{type: string, key: string, depth: number, ageMilliseconds?: number, method: string, isFailing: boolean}} Mailbox
+ * @typedef {{bufferBytes: number, indexBytes: number, activeBytes: number, diskBytes: number, coldReads: number,
+ *   merges: number}} ActorStorage
  * @typedef {{countByType: Record<string, number>, storedBytes: number, waitingMessages: number, outgoingMessages: number,
- *   setAsideCount: number, deepestMailboxes: Mailbox[], oldestMailboxes: Mailbox[],
+ *   setAsideCount: number, storage?: ActorStorage, deepestMailboxes: Mailbox[], oldestMailboxes: Mailbox[],
  *   setAside: {id: string, type: string, key: string, method: string, reason: string}[]}} Actors
  * @typedef {{isReady: boolean, lag: number, storedBytes?: number, storedBytesMax?: number, residentBytes: number,
  *   logBytes: number, uptimeSeconds: number}} AppFigures
@@ -368,6 +370,12 @@ function showApp({ cluster, node, appVersion, nodes, shards, waits, actors }) {
       "Waiting messages": count(actors.waitingMessages),
       "Outgoing messages": count(actors.outgoingMessages),
       "Set aside": count(actors.setAsideCount),
+    }),
+    ...(actors && actors.storage && {
+      "In memory": bytes(actors.storage.activeBytes + actors.storage.bufferBytes + actors.storage.indexBytes),
+      "On disk": bytes(actors.storage.diskBytes),
+      "Cold reads": count(actors.storage.coldReads),
+      Merges: count(actors.storage.merges),
     }),
   });
   showTable(

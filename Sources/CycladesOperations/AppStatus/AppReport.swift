@@ -50,6 +50,9 @@ package struct AppReport: Codable, Sendable {
           all[shard] = sample(of: shard)?.actors?[shard] ?? own[shard]
           all[shard]?.releaseCheck = .worst(
             of: samples.values.compactMap { $0.actors?[shard]?.releaseCheck })
+          all[shard]?.storage?.damagedRuns = samples.values.reduce(0) {
+            $0 + ($1.actors?[shard]?.storage?.damagedRuns ?? 0)
+          }
         })
     }
     let appVersion = shards.compactMap(\.appVersion).min()

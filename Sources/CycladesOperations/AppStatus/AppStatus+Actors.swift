@@ -22,6 +22,9 @@ extension AppStatus {
     /// `nil` in memory, and if the nodes run Cyclades 0.4.0 or earlier.
     public package(set) var releaseCheck: ReleaseCheck?
 
+    /// `nil` if the nodes run Cyclades 0.4.0 or earlier.
+    public package(set) var storage: Storage?
+
     package static let rowsMax = 10
 
     package init() {}
@@ -99,6 +102,7 @@ extension AppStatus.Actors {
     deepestMailboxes = Array(deepest.prefix(Self.rowsMax))
     oldestMailboxes = Array(oldest.prefix(Self.rowsMax))
     setAside = Array(parts.flatMap(\.setAside).prefix(Self.rowsMax))
+    storage = .init(merging: parts.compactMap(\.storage))
     releaseCheck = .init(merging: parts.compactMap(\.releaseCheck))
   }
 
@@ -126,7 +130,7 @@ extension AppStatus.Actors {
         "\(setAsideCount) \(setAsideCount == 1 ? "message is" : "messages are") set aside. Call "
           + "`retryMessage` or `discardMessage`.")
     }
-    return (releaseCheck?.problems ?? [])
+    return (releaseCheck?.problems ?? []) + (storage?.problems ?? [])
       + texts.map { AppStatus.Problem(severity: "warning", text: $0) }
   }
 }

@@ -54,12 +54,15 @@ package struct AppSettings: Sendable {
   let isEncoding = NodeFlag()
   let holdsVersion = NodeFlag()
   let requiresClusterVersion = NodeFlag()
+  let requiresRunsVersion = NodeFlag()
   let hasData = NodeFlag()
   let isReplacement = NodeFlag()
   let epochs = Lock(NodeEpochs())
 
-  /// The cluster version of this release's app formats. The apps of earlier ones announce 1.
+  /// The cluster version of the app formats of Cyclades 0.4.0. The apps of earlier ones announce 1.
   static let clusterVersion: UInt32 = 7
+  /// The one that adds sorted runs. Only an app that can have runs requires it.
+  static let runsVersion: UInt32 = 8
 
   /// `ReplicaHost.allRunCurrentRelease`, for any thread.
   package var allRunCurrentRelease: Bool { requiresClusterVersion.isSet }

@@ -33,6 +33,12 @@ package enum HostBug: String, CaseIterable, Sendable {
   case silentPeerIsOld
   /// A founder with an empty data folder does not ask whether its cluster exists.
   case foundsWithoutAsking
+  /// Every merge of runs drops tombstones.
+  case losesTombstones
+  /// The inputs of a merge are deleted while the stored snapshot still names them.
+  case deletesRunsEarly
+  /// A merge applies the oldest delta of a row again.
+  case appliesDeltaTwice
 
   /// By the simulator that finds them.
   package static let ofStore = [

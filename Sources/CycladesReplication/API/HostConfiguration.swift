@@ -126,7 +126,7 @@ public struct HostConfiguration: Sendable {
   }
 
   /// The highest cluster version that the machines support; see `ReplicaHost+Versions.swift`.
-  package var supportedVersion = AppSettings.clusterVersion
+  package var supportedVersion = AppSettings.runsVersion
   /// Set if the machines' results depend on the architecture. Peers and folders of another one are
   /// then refused.
   package var architecture: Architecture?

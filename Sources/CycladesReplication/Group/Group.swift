@@ -51,6 +51,7 @@ final class Group {
   /// Both are set if the machine holds an app's typed state.
   private let history: AppHistory?
   private(set) var app: (any AppMachine)?
+  private(set) var runMachine: (any RunMachine)?
 
   private var sessions = SessionTable()
   /// The hash chain over all replies so far.
@@ -151,6 +152,7 @@ final class Group {
     announcing = machine as? any AnnouncingMachine
     audited = machine as? any IntermittentlyAuditedMachine
     app = history == nil ? nil : machine as? any AppMachine
+    runMachine = app as? any RunMachine
   }
 
   /// Whether this node leads the group. Inlined, it made some callers copy the core.
@@ -231,7 +233,9 @@ final class Group {
 
   /// The replica's current state outside the machine, for a snapshot.
   var snapshotHead: SnapshotHead {
-    SnapshotHead(logTime: logTime, schedule: core.schedule, sessions: sessions, chain: chain)
+    SnapshotHead(
+      logTime: logTime, schedule: core.schedule, sessions: sessions, chain: chain,
+      runs: runMachine?.runs.all ?? [])
   }
 
   /// Installs a durable snapshot in place of the entries up to `slot`.

@@ -189,6 +189,7 @@ public final class ReplicaHost {
     snapshots = Snapshots(loaded.map { $0?.stored }, host: self)
     snapshots.replace(segmentsThrough: recovered.unalignedThrough)
     try files.removeAll(keeping: loaded.map { $0?.stored.slot })
+    try app?.runs?.open(keeping: loaded.compactMap { $0?.stored })
     if recovered.records > 0 || snapshots.byteCount > 0 {
       logger.info(
         "log recovered",
@@ -571,7 +572,7 @@ extension ReplicaHost: GroupHost {
   func woke(_ group: Int) { awake.insert(group) }
 
   func leaderChanged(_ group: Int) {
-    if let replica = replicas[group] { app?.gate.open(ifFounding: replica) }
+    if let replica = replicas[group] { app?.leaderChanged(of: replica) }
     if let leader = replicas[group]?.core.leader {
       counters.note(leader: leader, of: group)
       leaderHints[group] = nil
@@ -629,6 +630,8 @@ extension ReplicaHost: ForwarderHost {
 }
 
 extension ReplicaHost: SnapshotsHost {
+  var runs: RunStore? { app?.runs }
+  var runSource: (any RunSource)? { app?.runs?.transfers }
   func replica(_ group: Int) -> Group? { member(group) }
   package func isReachable(_ peer: NodeID) -> Bool { peerDirectory.canServeRequests(peer) }
   func takeTurnToEncode(_ replica: Group) -> Bool { app?.encodings.takeTurn(replica) ?? true }

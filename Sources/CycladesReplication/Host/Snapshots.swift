@@ -8,6 +8,7 @@ protocol SnapshotsHost: SnapshotReceiverHost, SnapshotProviderHost {
   var folder: DataFolder { get }
   var log: Log { get }
   var configuration: HostConfiguration { get }
+  var runs: RunStore? { get }
   /// The groups with a replica here.
   var held: [Int] { get }
   func replica(_ group: Int) -> Group?
@@ -22,7 +23,9 @@ protocol SnapshotsHost: SnapshotReceiverHost, SnapshotProviderHost {
 
 extension SnapshotsHost {
   func mayShare(_ snapshot: StoredSnapshot) -> Bool {
-    replica(Int(snapshot.id.group))?.core.mayShareSnapshot(after: snapshot.slot) ?? false
+    // A run's ID has a digest of its rows, so no peer asks for one of a diverged state.
+    snapshot.id.lastSeal != nil
+      || replica(Int(snapshot.id.group))?.core.mayShareSnapshot(after: snapshot.slot) == true
   }
 }
 
@@ -56,6 +59,8 @@ final class Snapshots: SnapshotWriterOwner {
   private var retiring: [StoredSnapshot] = []
   /// Until when each snapshot is kept for a peer that is pulling it.
   private var pulledUntil: [SnapshotID: UInt64] = [:]
+  /// By group, the runs of snapshots that failed, perhaps after their files got their names.
+  private var unconfirmedRuns: [Int: [Run]] = [:]
   private var refreshes = SnapshotRefreshes()
   private var writer: SnapshotWriter?
   private var writeBeganAt: UInt64 = 0
@@ -128,6 +133,7 @@ final class Snapshots: SnapshotWriterOwner {
     loaders.removeValue(forKey: group)?.cancel()
     retiring.removeAll { $0.id.group == UInt32(group) }
     stored[group] = nil
+    unconfirmedRuns[group] = nil
     // This includes one that was just cancelled but already has its final name.
     let path = host.folder.path
     let left = try Files.names(in: path).filter {
@@ -179,6 +185,42 @@ final class Snapshots: SnapshotWriterOwner {
       if pulledUntil[old.id] != nil { retiring.append(old) } else { remove(old) }
     }
     stored[group] = snapshot
+    unconfirmedRuns[group] = nil
+    if host.configuration.plantedBug == .deletesRunsEarly { stored[group]?.runs = [] }
+  }
+
+  // MARK: Runs
+
+  /// Writes a snapshot if the stored one keeps runs that were merged, and that outweigh it.
+  func release(runsOutside current: [Run], of group: Int, now: UInt64) {
+    guard writer == nil, now >= writeAgainAt, let snapshot = stored[group] else { return }
+    let dead = snapshot.runs.filter { run in !current.contains { $0.info == run.info } }
+    let deadBytes = dead.reduce(0) { $0 + $1.info.byteCount }
+    if deadBytes > (space.isShort ? 1 : 4) * snapshot.byteCount
+      || dead.contains(where: { $0.health != .intact })
+    {
+      write(group, now, evenIfCovered: true)
+    }
+  }
+
+  /// Continues or gives up a snapshot that waits for runs, after the write of one has ended.
+  func runWasWritten(of group: Int, error: ReplicationError?) {
+    guard let writer, writer.id.group == UInt32(group) else { return }
+    guard let error, writer.awaitsRuns else { return writer.resume() }
+    writer.cancel()
+    notWritten(writer.id, error)
+  }
+
+  /// Sends a frame of a run, and keeps the snapshots that name it for the peer.
+  func provide(_ index: Int, ofRun file: StoredSnapshot, to peer: NodeID) {
+    let until = host.reactor.now.nanoseconds + SnapshotReceiver.abortTimeout
+    for case let snapshot? in [stored[Int(file.id.group)]] + retiring
+    where pulledUntil[snapshot.id] != nil
+      && snapshot.runs.contains(where: { $0.info == file.runs[0].info })
+    {
+      pulledUntil[snapshot.id] = until
+    }
+    provider.provide(index, of: file, to: peer)
   }
 
   // MARK: Writing
@@ -211,7 +253,8 @@ final class Snapshots: SnapshotWriterOwner {
     (space.free, space.total) = disk
     // The node's other reactors may write their snapshots at the same time.
     (space.snapshotBytes, space.logBytes) = host.totals(
-      snapshotBytes: host.held.map(bytesToWrite).max() ?? 0, logBytes: host.log.byteCount)
+      snapshotBytes: (host.held.map(bytesToWrite).max() ?? 0) + (host.runs?.mergeBytesMax ?? 0),
+      logBytes: host.log.byteCount)
     ballast.isDiskShort = space.isShort
     let before = pressure
     let isExhausted = host.log.isOutOfSpace || space.free < ballast.capacity / 3
@@ -275,11 +318,11 @@ final class Snapshots: SnapshotWriterOwner {
     (host.replica(group)?.machine as? any ExportingMachine)?.isExporting == true
   }
 
-  private func write(_ group: Int, _ now: UInt64) {
+  private func write(_ group: Int, _ now: UInt64, evenIfCovered: Bool = false) {
     guard let replica = host.replica(group), !replica.core.isOutvoted, !replica.isHalted,
       receivers[group] == nil, !replica.isUnloaded
     else { return }
-    guard replica.core.applied > stored[group]?.slot ?? 0 else {
+    guard replica.core.applied + (evenIfCovered ? 1 : 0) > stored[group]?.slot ?? 0 else {
       // The group waits for a quorum, perhaps for days, and must not pin the log of all others, so
       // its undecided entries are logged again. Only one copy is in flight, because this node's
       // messages wait behind it. If the log holds little else, a new copy would gain nothing.
@@ -321,6 +364,7 @@ final class Snapshots: SnapshotWriterOwner {
         "bytes": "\(snapshot.byteCount)",
       ])
     let group = Int(snapshot.id.group)
+    host.runs?.counters[group, default: .init()].writtenBytes += snapshot.byteCount
     let held = stored[group]
     if host.replica(group) == nil || held?.slot ?? 0 > snapshot.slot {
       // The node has left the group, or installed a newer snapshot meanwhile.
@@ -338,6 +382,7 @@ final class Snapshots: SnapshotWriterOwner {
 
   func notWritten(_ id: SnapshotID, _ error: ReplicationError) {
     // This only costs disk space: the log keeps the entries.
+    if let writer, !writer.awaitsRuns { unconfirmedRuns[Int(id.group)] = writer.runs }
     writer = nil
     lastError = error
     counters.failed += 1
@@ -484,6 +529,9 @@ final class Snapshots: SnapshotWriterOwner {
   func received(_ header: WireHeader, _ frame: Bytes, from peer: NodeID) {
     let now = host.reactor.now.nanoseconds
     let group = Int(header.group)
+    guard SnapshotID(header).lastSeal == nil else {
+      return host.runs?.transfers.received(header, frame, from: peer) ?? ()
+    }
     switch header.kind {
     case .snapshotOffer: consider(header, from: peer, now)
     case .snapshotPull: serve(header, to: peer)

@@ -1,7 +1,7 @@
 import CycladesTransport
 import Glibc
 
-/// Disk space that is set aside in an unlinked file, for when something else has filled the disk.
+/// Disk space that is set aside in a file, for when something else has filled the disk.
 ///
 /// Freeing space takes space: deletions are logged, and the log shrinks only after a snapshot. The
 /// ballast is spent as files need it, so that the other program does not get it, and is refilled as
@@ -16,6 +16,10 @@ final class Ballast {
   private let folder: String
   private let reactor: Reactor
   private var descriptor: Int32 = -1
+  /// Whether the file has a name, and so keeps its space while the node is down.
+  private var isKept = false
+
+  static let name = "ballast"
 
   private static let simulatedDiskBytes = 1 << 40
   /// Spent beyond what an allocation lacks, for the file system's metadata.
@@ -26,6 +30,24 @@ final class Ballast {
     self.folder = folder
     self.reactor = reactor
     capacity = min(2 * segmentBytes, (disk?.total ?? 0) / 32) / hostCount
+    if let kept = try? Files.open(path, O_WRONLY) {
+      descriptor = kept
+      isKept = true
+      byteCount = Files.size(of: path)
+      // A copy of the folder may have made it sparse.
+      _ = reactor.allocate(0..<byteCount, of: kept)
+    }
+    _ = measure()
+  }
+
+  private var path: String { folder + "/" + Self.name }
+
+  /// Moves it to a file that outlasts the process.
+  func keep() {
+    guard !isKept, !reactor.isSimulated, !isInUse, capacity > 0 else { return }
+    isKept = true
+    Files.close(exchange(&descriptor, with: -1))
+    byteCount = 0
     _ = measure()
   }
 
@@ -53,10 +75,10 @@ final class Ballast {
 
   private func grow(to size: Int) {
     do throws(ReplicationError) {
-      let path = folder + "/ballast"
+
       if descriptor < 0 {
         descriptor = try Files.open(path, O_WRONLY | O_CREAT | O_TRUNC)
-        try Files.remove(path)
+        if !isKept { try Files.remove(path) }
       }
       try Files.truncate(descriptor, path, to: size)
       let code = reactor.allocate(byteCount..<size, of: descriptor)

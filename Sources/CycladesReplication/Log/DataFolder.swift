@@ -236,8 +236,10 @@ final class DataFolder {
 
   /// Bytes in the log and the snapshots, which a start reads.
   func byteCount() throws(ReplicationError) -> Int {
-    try Files.names(in: path).filter { LogSegment.spareNumber($0) == nil }
-      .reduce(0) { $0 + Files.size(of: "\(path)/\($1)") }
+    try Files.names(in: path).filter {
+      LogSegment.spareNumber($0) == nil && !$0.hasPrefix("run-") && $0 != Ballast.name
+    }
+    .reduce(0) { $0 + Files.size(of: "\(path)/\($1)") }
   }
 
   /// Records a new boot durably, which raises the folder's generation above that of all its copies.

@@ -15,6 +15,13 @@ package enum Files {
     [ENOSPC, EDQUOT].contains { error.message.hasSuffix(unsafe String(cString: strerror($0))) }
   }
 
+  /// Whether it says that the process or the system is out of descriptors or memory.
+  static func isOutOfResources(_ error: ReplicationError) -> Bool {
+    [EMFILE, ENFILE, ENOMEM].contains {
+      error.message.hasSuffix(unsafe String(cString: strerror($0)))
+    }
+  }
+
   package static func open(_ path: String, _ flags: Int32) throws(ReplicationError) -> Int32 {
     let descriptor = unsafe Glibc.open(path, flags | O_CLOEXEC, 0o600)
     if descriptor < 0 { throw failure("open", path) }

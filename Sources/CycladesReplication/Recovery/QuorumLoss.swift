@@ -281,7 +281,7 @@ public struct QuorumLoss {
       group: reports[index].id, slot: slot, number: .random(in: 1...UInt64.max))
     let head = SnapshotHead(
       logTime: state.logTime, schedule: state.paxos.schedule, sessions: state.sessions,
-      chain: state.chain)
+      chain: state.chain, runs: (state.machine as? any RunMachine)?.runs.all ?? [])
     try folder.writeSnapshot(id, head) { try state.machine.snapshot().readAll($0) }
   }
 

@@ -27,8 +27,12 @@ package final class SeededFolder: @unchecked Sendable {
   /// One for each reactor.
   private var folders: [DataFolder] = []
 
+  private var requiredVersion = AppSettings.clusterVersion
+
   private var staging: String { "\(path)/\(Self.stagingName)" }
   private static let stagingName = "restoring"
+  /// More than a running node merges at once, because nothing reads the runs yet.
+  private static let fanIn = 32
 
   /// Whether a folder has data, or anything else that seeding must not replace.
   package static func isInUse(_ path: String) -> Bool {
@@ -62,8 +66,9 @@ package final class SeededFolder: @unchecked Sendable {
   private static func removeNodeFiles(in path: String) throws(ReplicationError) {
     for name in try Files.names(in: path)
     where SharedFolder.hostCount([name]) != nil || SnapshotFormat.parse(name) != nil
+      || SnapshotFormat.isRun(name)
       || LogSegment.number(name) != nil || LogSegment.spareNumber(name) != nil
-      || ["ballast", "initial-state", "results", "releases"].contains(name)
+      || [Ballast.name, "initial-state", "results", "releases"].contains(name)
     {
       try Files.removeTree("\(path)/\(name)")
     }
@@ -106,15 +111,42 @@ package final class SeededFolder: @unchecked Sendable {
     Files.close(lock)
   }
 
-  /// Stores the state of one of `groups`, as the parts of a snapshot.
-  package func write(_ group: Int, parts: (([UInt8]) throws -> Void) throws -> Void)
+  /// Writes the run that a group's machine has just sealed, so that it leaves the memory.
+  package func writeRuns(of machine: any RunMachine, _ group: Int) throws(ReplicationError) {
+    requiredVersion = AppSettings.runsVersion
+    try folders[group % folders.count].write(machine.runs.all, of: group)
+    while case let newest = machine.runs.all.suffix(Self.fanIn), newest.count == Self.fanIn,
+      newest.first?.sealCount == newest.last?.sealCount
+    {
+      try merge(Array(newest), of: machine, group)
+    }
+  }
+
+  private func merge(_ inputs: [Run], of machine: any RunMachine, _ group: Int)
     throws(ReplicationError)
   {
     let folder = folders[group % folders.count]
+    let merge = RunMerge(inputs, fold: machine.fold)
+    let id = SnapshotID(run: merge.info, of: group)
+    try folder.writeSnapshot(id, nil) { try merge.readAll($0) }
+    merge.run!.attach(to: folder.path(of: id))
+    machine.runs.adopt(merge.run!)
+    for run in inputs { try Files.remove(run.path!) }
+  }
+
+  /// Stores the state of one of `groups`, as the parts of a snapshot.
+  package func write(
+    _ group: Int, runsOf machine: (any RunMachine)? = nil,
+    parts: (([UInt8]) throws -> Void) throws -> Void
+  )
+    throws(ReplicationError)
+  {
+    let folder = folders[group % folders.count]
+    if let machine, machine.runs.count > 1 { try merge(machine.runs.all, of: machine, group) }
     let number = source.rawValue ^ UInt64(folder.identity.node.rawValue) << 1 | 1
     try folder.writeSnapshot(
       SnapshotID(group: UInt32(group), slot: start.slot, number: number),
-      SnapshotHead(logTime: start.logTime), parts: parts)
+      SnapshotHead(logTime: start.logTime, runs: machine?.runs.all ?? []), parts: parts)
     folder.superblock.content.groups[group].last = start.slot
     folder.superblock.content.groups[group].commit = start.slot
   }
@@ -127,7 +159,7 @@ package final class SeededFolder: @unchecked Sendable {
         round: start.round, node: folder.identity.node)
     }
     for folder in exchange(&folders, with: []) {
-      folder.superblock.content.identity.requiredVersion = AppSettings.clusterVersion
+      folder.superblock.content.identity.requiredVersion = requiredVersion
       try folder.superblock.storeNow()
     }
     // If a step below fails, the subfolder must stay to mark the folder as unfinished.

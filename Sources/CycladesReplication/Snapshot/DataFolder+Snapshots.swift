@@ -3,13 +3,28 @@ import CycladesTransport
 import Glibc
 
 extension DataFolder {
-  /// Writes a snapshot durably into the folder of a node that is not running.
+  func path(of id: SnapshotID) -> String { path + "/" + SnapshotFormat.name(id) }
+
+  /// Writes those runs of a group that are only in memory. It blocks.
+  func write(_ runs: [Run], of group: Int) throws(ReplicationError) {
+    for run in runs {
+      guard let image = run.image else { continue }
+      let id = SnapshotID(run: run.info, of: group)
+      // A cancelled write may still have the file open.
+      try? Files.remove(path(of: id) + SnapshotFormat.unfinished)
+      try writeSnapshot(id, nil) { try RunImage(image).forEachPart($0) }
+      run.attach(to: path(of: id))
+    }
+  }
+
+  /// Writes a snapshot durably into the folder of a node that is not running. A run has no `head`.
   ///
   /// - Parameter parts: Passes the parts of the machine's state to its argument.
   func writeSnapshot(
-    _ id: SnapshotID, _ head: SnapshotHead, parts: (([UInt8]) throws -> Void) throws -> Void
+    _ id: SnapshotID, _ head: SnapshotHead?, parts: (([UInt8]) throws -> Void) throws -> Void
   ) throws(ReplicationError) {
-    let file = path + "/" + SnapshotFormat.name(group: id.group, slot: id.slot)
+    try write(head?.runs ?? [], of: Int(id.group))
+    let file = path(of: id)
     let descriptor = try Files.open(file + SnapshotFormat.unfinished, O_RDWR | O_CREAT | O_TRUNC)
     defer { Files.close(descriptor) }
     let cluster = HostConfiguration.hash(ofCluster: identity.cluster)
@@ -34,7 +49,7 @@ extension DataFolder {
       frameIndex += 1
     }
     do {
-      try append(.init(kind: .snapshotHead, body: head.encode()), time: head.logTime)
+      try append(.init(kind: .snapshotHead, body: head?.encode() ?? []), time: head?.logTime ?? 0)
       try parts { part in
         var frames = SnapshotFrames(WholeSnapshot(part))
         while case let frame = frames.next(), frame.kind != .snapshotEnd { try append(frame) }

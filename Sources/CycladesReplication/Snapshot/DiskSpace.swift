@@ -12,7 +12,7 @@ struct DiskSpace {
   /// Free and total bytes of the disk, with the `Ballast` as free; unlimited until the first measurement.
   var free = Int.max
   var total = Int.max
-  /// The space that the next snapshot still needs, summed over the node's reactors.
+  /// The space that the next snapshot and the largest merge of runs still need, summed over the node's reactors.
   var snapshotBytes = 0
   /// The size of their logs.
   var logBytes = 0

@@ -37,6 +37,7 @@ final class FrameFile: FileCompletion {
   private unowned let owner: any FrameFileOwner
   private let folder: DataFolder
   private let reactor: Reactor
+  private let isRun: Bool
   private var descriptor: Int32
   private var waiting: Deque<Bytes> = []
   private var parity = FileParity()
@@ -55,6 +56,7 @@ final class FrameFile: FileCompletion {
     self.reactor = reactor
     self.owner = owner
     path = folder.path + "/" + name
+    isRun = SnapshotFormat.isRun(name)
     let unfinished = path + SnapshotFormat.unfinished
     func create() throws(ReplicationError) -> Int32 {
       try Files.open(unfinished, O_WRONLY | O_CREAT | O_TRUNC)
@@ -133,8 +135,10 @@ final class FrameFile: FileCompletion {
     case Token.partSync:
       if result < 0 { return fail("sync", Int32(-result)) }
       // Snapshots are rarely read, and cached they would take as much memory as the state. A page that
-      // the last range ended in is still there.
-      Files.evictPages(descriptor, in: max(0, synced - Self.unsyncedBytesMax)..<written)
+      // the last range ended in is still there. Runs have no other cache.
+      if !isRun {
+        Files.evictPages(descriptor, in: max(0, synced - Self.unsyncedBytesMax)..<written)
+      }
       synced = written
       proceed()
     case Token.sync:

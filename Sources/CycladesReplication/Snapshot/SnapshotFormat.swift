@@ -20,6 +20,8 @@ import CycladesTransport
 /// The header's checksum covers the number and the index, so a frame of another snapshot or
 /// position is never mistaken for the expected one. A replica that installs a snapshot stores the
 /// frames unchanged, and can serve them to others.
+///
+/// The head also names the machine's runs, whose own files have the same frames; see `RunFormat`.
 enum SnapshotFormat {
   /// The most bytes of a part in one frame.
   static let frameBytesMax = 1 << 20
@@ -27,7 +29,17 @@ enum SnapshotFormat {
   static let continues: UInt16 = 1
 
   private static let prefix = "snapshot-"
+  private static let runPrefix = "run-"
   static let unfinished = ".new"
+
+  /// The name of the file of a complete snapshot or run.
+  static func name(_ id: SnapshotID) -> String {
+    guard let seal = id.lastSeal else { return name(group: id.group, slot: id.slot) }
+    return "\(runPrefix)\(id.group)-\(seal)-\(String(id.number, radix: 16))"
+  }
+
+  /// Whether it is the name of a run, finished or not.
+  static func isRun(_ name: String) -> Bool { name.hasPrefix(runPrefix) }
 
   /// The name of the file of a complete snapshot.
   static func name(group: UInt32, slot: Slot) -> String {
@@ -79,6 +91,22 @@ struct SnapshotID: Hashable {
 
   var isAny: Bool { number == 0 }
 
+  /// No log reaches such a slot.
+  private static let runFlag: Slot = 1 << 63
+
+  init(run: RunInfo, of group: Int) {
+    self.init(
+      group: UInt32(group), slot: Self.runFlag | run.last, number: (run.chain ^ run.salt) | 1)
+  }
+
+  /// In a pull, it asks for an offer of the run that holds a seal.
+  init(runWithSeal seal: UInt64, of group: Int) {
+    self.init(anyOf: UInt32(group), from: Self.runFlag | seal)
+  }
+
+  /// `nil` unless it identifies a run.
+  var lastSeal: UInt64? { slot & Self.runFlag == 0 ? nil : slot ^ Self.runFlag }
+
   /// The header of a frame of this snapshot, or of an offer or pull for it.
   func header(
     _ kind: WireHeader.Kind, index: Int, cluster: UInt64, node: NodeID, bodyByteCount: Int = 0
@@ -100,6 +128,8 @@ struct SnapshotHead {
   var sessions = SessionTable()
   /// The digest of all replies.
   var chain: UInt64 = 0
+  /// Those of a `RunMachine`, since cluster version 8. Decoded ones have no file yet.
+  var runs: [Run] = []
 
   func encode() -> [UInt8] {
     var output = Reply()
@@ -109,14 +139,16 @@ struct SnapshotHead {
     output.append(littleEndian: UInt32(schedule.count))
     output.append(contentsOf: schedule)
     sessions.encode(into: &output)
+    for run in runs { run.info.append(to: &output) }
     return output.bytes
   }
 
   /// Creates a head; by default that of a new group.
   init(
     logTime: UInt64 = 0, schedule: MembershipSchedule? = nil,
-    sessions: SessionTable = SessionTable(), chain: UInt64 = 0
+    sessions: SessionTable = SessionTable(), chain: UInt64 = 0, runs: [Run] = []
   ) {
+    self.runs = runs
     self.logTime = logTime
     self.schedule = schedule
     self.sessions = sessions
@@ -128,9 +160,14 @@ struct SnapshotHead {
     var input = ByteReader(body)
     guard let logTime = input.read(UInt64.self), let chain = input.read(UInt64.self),
       let size = input.read(UInt32.self),
-      let encoded = input.read(byteCount: Int(size)), let sessions = SessionTable(&input),
-      input.isAtEnd
+      let encoded = input.read(byteCount: Int(size)), let sessions = SessionTable(&input)
     else { return nil }
+    while !input.isAtEnd {
+      guard let run = RunInfo(from: &input), run.first == (runs.last?.info.last ?? 0) + 1 else {
+        return nil
+      }
+      runs.append(Run(run))
+    }
     if !encoded.isEmpty {
       guard let schedule = MembershipSchedule(decoding: encoded) else { return nil }
       self.schedule = schedule
@@ -147,6 +184,8 @@ struct StoredSnapshot {
   var path: String
   /// The offset of each frame, followed by the end of the last one.
   var offsets: [Int]
+  /// The runs that it names, whose files this keeps; or the run that it is.
+  var runs: [Run] = []
 
   var slot: Slot { id.slot }
   var frameCount: Int { offsets.count - 1 }
@@ -192,6 +231,16 @@ struct SnapshotAssembly {
   struct State {
     var machine: any StateMachine
     var head: SnapshotHead
+
+    /// Gives the machine the runs that the head names, once they have files.
+    mutating func install(_ runs: [Run]) throws(ReplicationError) {
+      head.runs = []
+      if runs.isEmpty { return }
+      guard let machine = machine as? any RunMachine else {
+        throw ReplicationError(.foreignFolder, "the snapshot is of an app's actors")
+      }
+      machine.runs = RunSet(runs)
+    }
   }
 
   enum Progress {

@@ -11,9 +11,21 @@ protocol SnapshotReceiverHost: AnyObject {
   func isTransferOverdue(from peer: NodeID, askedAt: UInt64, quietMax: UInt64) -> Bool
   /// See `TransferProgress.noteAnswer`.
   func noteAnswer(from peer: NodeID, askedAt: UInt64)
+  /// `nil` if the groups have no runs.
+  var runSource: (any RunSource)? { get }
 }
 
-/// Pulls one snapshot from a peer frame by frame, writes the frames to a file, and restores the
+/// Gets the runs that a snapshot names, for one snapshot of each group at a time.
+protocol RunSource: AnyObject {
+  /// Fetches those that the data folder lacks.
+  func obtain(
+    _ runs: [RunInfo], of group: Int, from peer: NodeID,
+    _ done: @escaping (Result<[Run], ReplicationError>) -> Void)
+  func cancelObtaining(of group: Int)
+  func isStalled(_ group: Int) -> Bool
+}
+
+/// Pulls one snapshot or run from a peer frame by frame, writes the frames to a file, and restores the
 /// state from them as they arrive.
 ///
 /// A `PullWindow` of frames is requested ahead. They may arrive in any order, because the source reads
@@ -36,6 +48,9 @@ final class SnapshotReceiver: FrameFileOwner {
   /// Whether another thread has the machine, to decode its state.
   private var isDecoding = false
   private var isCancelled = false
+  /// Set once the snapshot itself has arrived.
+  private weak var runSource: (any RunSource)?
+  private var runs: [Run] = []
   private var assembly: SnapshotAssembly?
   /// The index of the next frame to write.
   private var next = 0
@@ -83,7 +98,7 @@ final class SnapshotReceiver: FrameFileOwner {
     assembly = machine.map { SnapshotAssembly(SnapshotID(offer), $0) }
     progressAt = now
     file = try FrameFile(
-      SnapshotFormat.name(group: id.group, slot: id.slot), folder: folder, reactor: reactor,
+      SnapshotFormat.name(id), folder: folder, reactor: reactor,
       owner: self)
     ask(now)
   }
@@ -92,6 +107,7 @@ final class SnapshotReceiver: FrameFileOwner {
   func cancel() {
     file.discard()
     isCancelled = true
+    runSource?.cancelObtaining(of: Int(id.group))
     if !isDecoding, let assembly { host.retired.add(assembly.machine) }
   }
 
@@ -115,11 +131,14 @@ final class SnapshotReceiver: FrameFileOwner {
   }
 
   /// Whether the requested frames are overdue.
-  var isStalled: Bool { stalledSince != nil }
+  var isStalled: Bool { runSource?.isStalled(Int(id.group)) ?? (stalledSince != nil) }
 
   /// Notes that a peer offers another snapshot, and returns whether to take that instead.
   func givesWay(to peer: NodeID, now: UInt64) -> Bool {
-    guard isStalled else { return false }
+    guard isStalled else {
+      rivalSince = nil
+      return false
+    }
     // The source offers another only if it has deleted this one.
     if peer == source { return true }
     // After a partition, the source may return a moment later than the others.
@@ -166,7 +185,24 @@ final class SnapshotReceiver: FrameFileOwner {
       guard let self, !isCancelled else { return retired?.add(machine) ?? () }
       isDecoding = false
       if case .failure(let error) = result { return fail(SnapshotAssembly.refusal(error).message) }
-      file.finish()
+      obtainRuns()
+    }
+  }
+
+  /// The snapshot gets its name only when its runs are durable.
+  private func obtainRuns() {
+    guard let wanted = state?.head.runs, !wanted.isEmpty else { return file.finish() }
+    guard let runSource = host.runSource else { return fail("it is of an app's actors") }
+    self.runSource = runSource
+    runSource.obtain(wanted.map(\.info), of: Int(id.group), from: source) { [self] result in
+      self.runSource = nil
+      do throws(ReplicationError) {
+        runs = try result.get()
+        try state?.install(runs)
+        file.finish()
+      } catch {
+        fail(error.message)
+      }
     }
   }
 
@@ -208,7 +244,8 @@ final class SnapshotReceiver: FrameFileOwner {
   func drained(_ file: FrameFile) { ask(reactor.now.nanoseconds) }
 
   func finished(_ file: FrameFile) {
-    ended(.complete(state, StoredSnapshot(id: id, path: file.path, offsets: file.offsets)))
+    ended(
+      .complete(state, StoredSnapshot(id: id, path: file.path, offsets: file.offsets, runs: runs)))
   }
 
   func failed(_ file: FrameFile, _ error: ReplicationError) { fail(error.message) }

@@ -35,7 +35,8 @@ struct SnapshotRecovery {
     for group in files.keys { files[group]!.sort(by: >) }
   }
 
-  /// Restores the group's newest intact snapshot; `nil` if there is none. Every byte is verified.
+  /// Restores the group's newest intact snapshot; `nil` if there is none. Every byte is verified,
+  /// but of its runs only the indexes.
   ///
   /// A damaged snapshot is repaired from its parity, or else skipped. Log recovery decides whether
   /// an older one is enough.
@@ -131,8 +132,14 @@ struct SnapshotRecovery {
       guard let progress else { return nil }
       offsets.append(offset + header.frameByteCount)
       parity.add(frame.rawSpan)
-      if case .complete(let state) = progress {
-        let stored = StoredSnapshot(id: SnapshotID(header), path: path, offsets: offsets)
+      if case .complete(var state) = progress {
+        let stored = StoredSnapshot(
+          id: SnapshotID(header), path: path, offsets: offsets, runs: state.head.runs)
+        for run in stored.runs {
+          let file = folder.path(of: SnapshotID(run: run.info, of: Int(group)))
+          run.attach(to: file, index: Run.readIndex(of: run.info, at: file))
+        }
+        try state.install(stored.runs)
         return (LoadedSnapshot(state: state, stored: stored), parity)
       }
     }

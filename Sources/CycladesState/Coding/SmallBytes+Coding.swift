@@ -44,6 +44,20 @@ extension SmallBytes {
     array.append(copying: bytes)
     self = .shared(array, array.indices)
   }
+
+  /// Adds bytes after their 32-bit size, in amortized constant time.
+  package mutating func append(sized bytes: RawSpan) {
+    var array: [UInt8]
+    if case .shared(let all, let range) = self, range == all.indices {
+      array = all
+    } else {
+      array = withBytes { [UInt8](copying: $0) }
+    }
+    self = .empty
+    for shift in 0..<4 { array.append(UInt8(truncatingIfNeeded: bytes.byteCount >> (8 * shift))) }
+    array.append(copying: bytes)
+    self = .shared(array, array.indices)
+  }
 }
 
 // For a type that is known only at the call. The commonest skip even the lookup of their codec.

@@ -61,7 +61,7 @@ struct DeadlineTable<Value: DeadlineValue> {
     }
   }
 
-  private static func byteCount(of entry: Entry?, _ name: ExactString) -> Int {
+  static func byteCount(of entry: Entry?, _ name: ExactString) -> Int {
     guard let entry else { return 0 }
     let overhead = 128
     return overhead + name.text.utf8.count + entry.value.byteCount

@@ -156,6 +156,18 @@ package final class Effects {
     keep(KeptReply(sequence: 0, reply: result), for: key, until: deadline)
   }
 
+  package var keyByteCount: Int { keys.byteCount }
+
+  /// What one key adds to `keyByteCount`.
+  package static func byteCount(ofKey name: String, _ kept: KeptReply) -> Int {
+    DeadlineTable.byteCount(of: .init(value: kept, deadline: 0, order: 0), ExactString(name))
+  }
+
+  /// For a state that stores these keys elsewhere from now on.
+  package func removeKeys(where isRemoved: (String) -> Bool) {
+    keys = DeadlineTable(keys.entries.filter { !isRemoved($0.key.text) })
+  }
+
   package var nextKeyExpiry: UInt64? { keys.nextDeadline }
 
   /// Frees memory only: lookups ignore expired keys, so no log entry is made for this.

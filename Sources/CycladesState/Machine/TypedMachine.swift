@@ -319,11 +319,12 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     return TypedSnapshot(.state(state), effects.stored, history, pending, appVersion: appVersion)
   }
 
-  /// A snapshot that is known to restore. The machine continues with the restored state, so that
+  /// A snapshot that is known to restore. An app's machine continues with the restored state, so that
   /// memory never holds both, and halts if there is none.
   package func checkedSnapshot() throws(ReplicationError) -> any SnapshotSource {
     settleDigest()
     if let failure { throw failure }
+    guard runsAppCode else { return snapshot() }
     var bytes: [UInt8] = []
     do {
       try stateCodec.stream(state) {

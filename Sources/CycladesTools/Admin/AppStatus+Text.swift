@@ -67,6 +67,11 @@ extension AppStatus.Actors {
     let summary =
       "\(storedBytes.megabytes) stored; messages: \(waitingMessages.grouped) waiting, "
       + "\(outgoingMessages.grouped) outgoing, \(setAsideCount.grouped) set aside"
+    let placement = storage.map {
+      "memory: \($0.activeBytes.megabytes) active, \($0.bufferBytes.megabytes) buffered, "
+        + "\($0.indexBytes.megabytes) of indexes; disk: \($0.diskBytes.megabytes) in "
+        + "\($0.runCount.grouped) runs, \($0.coldReads.grouped) cold reads, \($0.merges.grouped) merges"
+    }
     let types = table(["TYPE", "ACTORS"], numeric: [1], countByType.sorted { $0.key < $1.key }) {
       [$0.key, $0.value.grouped]
     }
@@ -74,7 +79,8 @@ extension AppStatus.Actors {
       [$0.id, name($0.type, $0.key), $0.method, $0.reason]
     }
     return [
-      [summary], types, lines("DEEPEST", deepestMailboxes), lines("OLDEST", oldestMailboxes),
+      [summary, placement].compactMap(\.self), types, lines("DEEPEST", deepestMailboxes),
+      lines("OLDEST", oldestMailboxes),
       setAside,
     ]
   }

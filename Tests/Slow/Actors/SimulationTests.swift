@@ -307,6 +307,9 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   if bug == .keyHasOneName || bug == .restartIsRefused {
     return try RolloutSimulation.simulate(seed: seed, bug: bug)
   }
+  if [.lostTombstone, .runDeletedEarly, .deltaAppliedTwice, .damageIsAbsence].contains(bug) {
+    return try StorageSimulation.simulate(seed: seed, bug: bug)
+  }
   var options = ActorOptions()
   options.shards = 3
   options.plantedBug = bug
@@ -361,6 +364,13 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
     }
   }
 
+  @Test("states and idempotency keys stay exact in runs that are merged, moved and damaged")
+  func storage() {
+    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+      do { try StorageSimulation.simulate(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
   @Test func withoutADrainMethodsRepeat() {
     let error = #expect(throws: ActorSimulation.Failure.self) {
       try DrainSimulation.simulate(seed: 1, drainTimeout: .zero)
@@ -372,7 +382,7 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   /// a quarter of an hour, and prints the seed to put here.
   private static let knownSeeds: [ActorBug: UInt64] = [
     .staleCommit: 14, .staleRead: 152, .retryRunsTwice: 3, .timeoutRestartsShard: 5,
-    .forgetsOutbox: 3, .repliesBeforeCommit: 2,
+    .forgetsOutbox: 3, .repliesBeforeCommit: 2, .runDeletedEarly: 3, .damageIsAbsence: 13,
   ]
 
   @Test("planted bugs are found", arguments: ActorBug.allCases)
@@ -383,7 +393,10 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
       do { try simulate(seed: seed, bug: bug) } catch { return error }
       return nil
     }.first { _ in true }
-    #expect("\(found as Any)".contains(bug == .restartIsRefused ? "refuses to start" : "Violation"))
+    let signs: [ActorBug: String] = [
+      .restartIsRefused: "refuses to start", .runDeletedEarly: "has lost a run",
+    ]
+    #expect("\(found as Any)".contains(signs[bug] ?? "Violation"))
     print("\(bug): \(found as Any)")
   }
 }

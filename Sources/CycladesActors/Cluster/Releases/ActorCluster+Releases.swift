@@ -1,6 +1,7 @@
 import CycladesOperations
 public import CycladesReplicated
 import CycladesState
+import CycladesTransport
 
 extension ActorCluster {
   /// Checks that a release reads every type, state and timer of a backup, for example in an app's CI. It
@@ -27,17 +28,15 @@ extension ActorCluster {
     do {
       let opened = try await SystemBackupRuntime().offload { try AppBackup(path: backup) }
       try opened.check(isOfActors: true, appVersion: options.appVersion)
-      for shard in opened.shards {
-        try Task.checkCancellation()
-        let (states, timers) = try await SystemBackupRuntime().offload {
-          try opened.statesAndTimers(of: shard)
-        }
-        for (actor, state) in states {
+      for try await page in opened.pages() {
+        defer { page.taken.set(.success(())) }
+        for (actor, state) in page.states {
           if seenTypes.insert(actor.type).inserted { note(reader.problem(withType: actor.type)) }
           note(await reader.problem(with: state, of: actor))
         }
-        for (name, message) in timers { note(await reader.problem(withTimer: name, message)) }
+        for (name, message) in page.timers { note(await reader.problem(withTimer: name, message)) }
       }
+      try Task.checkCancellation()
     } catch {
       throw ReplicationError(notDone: "the release was not checked", because: error)
     }
@@ -81,20 +80,50 @@ extension ActorCluster {
 }
 
 extension AppBackup {
-  fileprivate func statesAndTimers(of shard: Int) throws -> (
-    [(ActorAddress, StoredState)], [(String, Envelope)]
-  ) {
-    var (states, timers) = ([(ActorAddress, StoredState)](), [(String, Envelope)]())
-    try readActors(of: shard) { (type, key, state: StoredState) in
-      states.append((ActorAddress(type: type, key: key), state))
-    } record: { record in
-      switch record {
-      case .timer(let message, _), .waiting(let message, _, _):
-        guard let name = message.timer else { return }
-        timers.append((name, Envelope(actor: message.actor, invocation: message.invocation)))
-      default: break
+  fileprivate struct Page: Sendable {
+    var states: [(ActorAddress, StoredState)] = []
+    var timers: [(String, Envelope)] = []
+    var byteCount = 0
+    /// The reader waits for this, so memory has one page at a time.
+    let taken = ThreadOutcome<Void>()
+  }
+
+  /// Reads the states and timers on a thread of its own.
+  fileprivate func pages() -> AsyncThrowingStream<Page, any Error> {
+    let (stream, output) = AsyncThrowingStream<Page, any Error>.makeStream()
+    let isStarted = startThread(name: "backup") {
+      var page = Page()
+      func flush(adding byteCount: Int) throws {
+        page.byteCount += byteCount
+        guard page.byteCount >= 1 << 20 else { return }
+        let full = exchange(&page, with: Page())
+        output.onTermination = { _ in full.taken.set(.success(())) }
+        guard case .enqueued = output.yield(full) else { throw CancellationError() }
+        try full.taken.wait()
+      }
+      do {
+        for shard in shards {
+          try readActors(of: shard) { (type, key, state: StoredState) in
+            page.states.append((ActorAddress(type: type, key: key), state))
+            try flush(adding: state.entryByteCount)
+          } record: { record in
+            switch record {
+            case .timer(let message, _), .waiting(let message, _, _):
+              guard let name = message.timer else { return }
+              let envelope = Envelope(actor: message.actor, invocation: message.invocation)
+              page.timers.append((name, envelope))
+              try flush(adding: envelope.byteCount)
+            default: break
+            }
+          }
+        }
+        output.yield(page)
+        output.finish()
+      } catch {
+        output.finish(throwing: error)
       }
     }
-    return (states, timers)
+    if !isStarted { output.finish(throwing: ReplicationError(.ioFailed, "cannot start a thread")) }
+    return stream
   }
 }

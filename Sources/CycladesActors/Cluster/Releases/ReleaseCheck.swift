@@ -39,6 +39,11 @@ final class ReleaseCheck: Sendable {
   private let results = Lock<[UInt32: Result]>([:])
   private let barriers = Lock<[UInt32: Barrier]>([:])
 
+  /// Set by `admit`, with what the folder's `ReleaseRecord` says.
+  private let record = Lock<(directory: String, hasChecked: Bool)?>(nil)
+  /// The shards that this release has read before the start, so that their runs need no scan.
+  private let checkedEarlier = Lock<Set<UInt32>>([])
+
   private static let sampleBytesMax = 8 << 20
   /// A whole cluster may start one node at a time, so the first cannot wait for a quorum.
   private static let startWaitMax = Duration.seconds(2)
@@ -125,7 +130,10 @@ final class ReleaseCheck: Sendable {
         "this release cannot take over \(directory): \(problem.message) (not done: the data is intact)"
       )
     }
-    do { try record.add() } catch {
+    self.record.withLock { $0 = (directory, record.hasChecked) }
+    let shards = record.hasChecked ? await replicas().map(\.shard) : []
+    checkedEarlier.withLock { $0 = Set(shards) }
+    do { try record.add(hasChecked: record.hasChecked) } catch {
       // A full disk must not keep existing data from being served.
       logger.warning("cannot record the release", metadata: ["error": "\(error)"])
     }
@@ -155,6 +163,8 @@ final class ReleaseCheck: Sendable {
       })
     else { return }
     let held = Set(replicas.map(\.shard))
+    checkedEarlier.withLock { $0.formIntersection(held) }
+    updateRecord(replicas)
     results.withLock { results in
       results = results.filter { held.contains($0.key) }
       for (shard, result) in results {
@@ -173,6 +183,7 @@ final class ReleaseCheck: Sendable {
       await scan(replica, declaredVersion: barrier.declaredVersion, pause: pause)
     }
     if Task.isCancelled { return }
+    updateRecord(replicas)
     let behind = replicas.filter { $0.appVersion < options.appVersion }
     let mayRise = results.withLock { results in
       results.values.allSatisfy { $0.findings.isClean && !$0.isOutdated }
@@ -183,6 +194,25 @@ final class ReleaseCheck: Sendable {
     }
     let isHeld = options.checksRelease && !behind.isEmpty && !mayRise
     runtimes[0].post { $0.access.holdAppVersion(isHeld) }
+  }
+
+  private func updateRecord(_ replicas: [Replica]) {
+    let hasChecked =
+      replicas.allSatisfy { reads($0.shard) } && !reader.types.all.contains { $0.isMigrating() }
+    guard let known = record.withLock({ $0 }), known.hasChecked != hasChecked else { return }
+    record.withLock { $0?.hasChecked = hasChecked }
+    // It only spares the next start a scan.
+    try? ReleaseRecord(in: known.directory, reader.types, options).add(hasChecked: hasChecked)
+  }
+
+  private func reads(_ shard: UInt32) -> Bool {
+    results.withLock { $0[shard].map { $0.findings.isClean && !$0.isOutdated } }
+      ?? checkedEarlier.withLock { $0.contains(shard) }
+  }
+
+  /// Whether the last scan has read all of an actor's shard.
+  func reads(shardOf actor: ActorAddress) -> Bool {
+    reads(UInt32(actor.key.shard(among: options.shards)))
   }
 
   private func isDue(_ replica: Replica, declaredVersion: Int, at now: Instant) -> Bool {
@@ -201,11 +231,13 @@ final class ReleaseCheck: Sendable {
     guard let start = await scan.runtime.call({ $0.reactor.now }) else { return }
     var findings = AppStatus.ReleaseCheck()
     var first: ReleaseProblem?
-    await scan.forEachProblem(pause: pause) {
+    let skipsRuns = replica.appVersion >= options.appVersion && reads(replica.shard)
+    let isComplete = await scan.forEachProblem(skipsRuns: skipsRuns, pause: pause) {
       findings.add($0)
       first = first ?? $0
     }
-    guard !Task.isCancelled, let end = await scan.runtime.call({ $0.reactor.now }) else { return }
+    guard isComplete, !Task.isCancelled, let end = await scan.runtime.call({ $0.reactor.now })
+    else { return }
     // All shards may have problems, and together their scans should take little time.
     let result = Result(
       machine: replica.machine, findings: findings, declaredVersion: declaredVersion,

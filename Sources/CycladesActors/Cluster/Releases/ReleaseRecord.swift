@@ -3,7 +3,7 @@ import CycladesReplication
 import CycladesState
 
 /// The releases that have run on a data folder. The file `releases` has a hexadecimal fingerprint in each
-/// line, the newest last.
+/// line, the newest last. A line with ` checked` after it says that the release has read all actors.
 struct ReleaseRecord {
   private let directory: String
   private let own: String
@@ -27,9 +27,15 @@ struct ReleaseRecord {
   /// Whether this release has run here; `nil` if the folder does not tell.
   var hasRun: Bool? { known?.contains(own) }
 
-  func add() throws(ReplicationError) {
-    if hasRun == true { return }
-    let lines = (known ?? []).suffix(Self.countMax - 1) + [own]
+  /// Whether this release has read all actors, and no other has run here since.
+  var hasChecked: Bool { known?.last == own + " checked" }
+
+  /// Makes this release the newest.
+  func add(hasChecked: Bool) throws(ReplicationError) {
+    let newest = hasChecked ? [own, own + " checked"] : [own]
+    if known?.last == newest.last { return }
+    let others = (known ?? []).filter { $0 != own && !$0.hasSuffix(" checked") }
+    let lines = Array(others.suffix(Self.countMax - 1)) + newest
     try Files.replace(
       directory + "/releases", in: directory, with: Array(lines.map { $0 + "\n" }.joined().utf8))
   }

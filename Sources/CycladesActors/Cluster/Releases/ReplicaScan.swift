@@ -1,7 +1,8 @@
 import CycladesReplicated
 import CycladesState
+import CycladesTransport
 
-/// Reads a node's replica of one shard with a release. The reactor only copies a page at a time.
+/// Reads a node's replica of one shard with a release. The reactor only hands over a copy of it.
 struct ReplicaScan: Sendable {
   let shard: UInt32
   let runtime: RuntimeHandle
@@ -9,7 +10,54 @@ struct ReplicaScan: Sendable {
 
   /// A sample has about ten states of each type, and so many timers and entries of each collection.
   private static let sampleKeyBytes = 1024, sampleCount = 64
-  private static let pageKeyBytes = 32 << 10, pageCount = 512
+  private static let pageKeyBytes = 32 << 10, pageCount = 512, pageBytesMax = 1 << 20
+
+  /// The states of one type in a copy of a shard, a page at a time.
+  private struct Pages: Sendable {
+    let replica: ActorShard
+    let type: String
+    /// Whether to leave out what is sealed.
+    var skipsRuns = false
+    var cursor: KeyCursor?
+    var rows: StateCursor?
+    var isFinished = false
+
+    var blocks: Bool { replica.cold != nil && !skipsRuns }
+
+    mutating func next(keyBytes: Int) throws -> [(key: String, state: StoredState)] {
+      guard blocks else {
+        let page = replica.states.states(ofType: type, from: cursor, keyBytesTarget: keyBytes)
+        cursor = page.next
+        isFinished = page.next == nil
+        return page.states
+      }
+      rows = try rows ?? replica.stateCursor(prefix: RowKey.states(ofType: type))
+      var page: [(key: String, state: StoredState)] = []
+      var byteCount = 0
+      while page.count * KeyPage.overhead < keyBytes, byteCount < pageBytesMax {
+        guard let (actor, state) = try rows?.next() else {
+          isFinished = true
+          break
+        }
+        page.append((actor.key, state))
+        byteCount += state.byteCount
+      }
+      return page
+    }
+  }
+
+  /// `nil` if a run is damaged, or the node has stopped.
+  private nonisolated(nonsending) func next(of pages: inout Pages, keyBytes: Int) async
+    -> [(key: String, state: StoredState)]?
+  {
+    guard pages.blocks else { return try? pages.next(keyBytes: keyBytes) }
+    let read = await runtime.offload { [pages] in
+      var pages = pages
+      return (page: try? pages.next(keyBytes: keyBytes), rest: pages)
+    }
+    pages = read?.rest ?? pages
+    return read?.page
+  }
 
   /// `nil` if the node has no such replica any more.
   private func read<Value: Sendable>(
@@ -18,10 +66,6 @@ struct ReplicaScan: Sendable {
     async -> Value?
   {
     await runtime.call { [shard] in $0.access.machine(of: shard).map(body) } ?? nil
-  }
-
-  private func typeNames() async -> [String] {
-    await read { $0.state.states.countByType.keys.sorted() } ?? []
   }
 
   private func timers(countMax: Int) async -> [(name: String, message: Envelope)] {
@@ -40,12 +84,13 @@ struct ReplicaScan: Sendable {
     for (name, message) in await timers(countMax: Self.sampleCount) {
       if let problem = await reader.problem(withTimer: name, message) { return problem }
     }
-    for type in await typeNames() {
+    guard let replica = await read({ $0.state }) else { return nil }
+    for type in replica.countByType.keys.sorted() {
       if let problem = reader.problem(withType: type) { return problem }
-      let page = await read {
-        $0.state.states.states(ofType: type, from: nil, keyBytesTarget: Self.sampleKeyBytes)
-      }
-      for (key, state) in page?.states ?? [] where byteCounts[type, default: 0] < bytesMax {
+      guard byteCounts[type, default: 0] < bytesMax else { continue }
+      var pages = Pages(replica: replica, type: type)
+      let page = await next(of: &pages, keyBytes: Self.sampleKeyBytes)
+      for (key, state) in page ?? [] where byteCounts[type, default: 0] < bytesMax {
         let (actor, part) = (
           ActorAddress(type: type, key: key), state.truncated(toEntries: Self.sampleCount)
         )
@@ -61,29 +106,28 @@ struct ReplicaScan: Sendable {
     return nil
   }
 
-  /// Reads everything, and calls `pause` between pages. It ends early if the task is cancelled.
+  /// Reads everything, and calls `pause` between pages. It ends early if the task is cancelled, and returns
+  /// false if it could not read a run.
   nonisolated(nonsending) func forEachProblem(
-    pause: nonisolated(nonsending) () async -> Void, _ body: (ReleaseProblem) -> Void
-  ) async {
-    for type in await typeNames() {
+    skipsRuns: Bool, pause: nonisolated(nonsending) () async -> Void,
+    _ body: (ReleaseProblem) -> Void
+  ) async -> Bool {
+    guard let replica = await read({ $0.state }) else { return false }
+    for type in replica.countByType.keys.sorted() {
       reader.problem(withType: type).map(body)
-      var cursor: KeyCursor?
-      while reader.types[type] != nil, !Task.isCancelled,
-        let page = await read({ [cursor] in
-          $0.state.states.states(ofType: type, from: cursor, keyBytesTarget: Self.pageKeyBytes)
-        })
-      {
-        for (key, state) in page.states {
+      var pages = Pages(replica: replica, type: type, skipsRuns: skipsRuns)
+      while reader.types[type] != nil, !Task.isCancelled, !pages.isFinished {
+        guard let page = await next(of: &pages, keyBytes: Self.pageKeyBytes) else { return false }
+        for (key, state) in page {
           await reader.problem(with: state, of: ActorAddress(type: type, key: key)).map(body)
         }
         await pause()
-        cursor = page.next
-        if cursor == nil { break }
       }
     }
     for (index, timer) in await timers(countMax: .max).enumerated() where !Task.isCancelled {
       await reader.problem(withTimer: timer.name, timer.message).map(body)
       if (index + 1) % Self.pageCount == 0 { await pause() }
     }
+    return true
   }
 }

@@ -1,4 +1,5 @@
 package import CycladesPaxos
+package import CycladesReplication
 package import CycladesState
 package import CycladesTransport
 
@@ -16,6 +17,10 @@ package protocol ShardAccess<State>: AnyObject {
   /// The lowest app version that the releases of the nodes declare; `nil` while one is unreachable.
   var lowestDeclaredVersion: Int? { get }
 
+  /// `nil` until all nodes, present and future, know cluster version 8.
+  var runStatus: RunStatus? { get }
+
+  func runCounters(of shard: UInt32) -> RunCounters
   /// The node to try. Without a replica here it may be any member.
   func leader(of shard: UInt32) -> NodeID?
   /// The leader that this node's replica knows.

@@ -5,6 +5,9 @@ import CycladesTransport
 final class HostedApp {
   let upgrader: AppUpgrader
   let gate: ReleaseGate
+  /// `nil` unless the machines can have runs.
+  let runsGate: ReleaseGate?
+  let runs: RunStore?
   let fence: LostNodeFence
   let encodings: EncodingScheduler
   private(set) var announcement: AppAnnouncement
@@ -23,14 +26,23 @@ final class HostedApp {
   ) throws(ReplicationError) {
     self.host = host
     let isFolderNew = groups.allSatisfy(\.index.isEmpty) && snapshots.allSatisfy { $0 == 0 }
-    gate = ReleaseGate(settings, isFolderNew: isFolderNew, host: host)
-    upgrader = AppUpgrader(settings, gate: gate, host: host)
+    let machine = host.makeMachine(0)
+    gate = ReleaseGate(
+      version: AppSettings.clusterVersion, flag: settings.requiresClusterVersion,
+      isFolderNew: isFolderNew, host: host)
+    runs = machine is any RunMachine ? RunStore(host) : nil
+    runsGate = runs.map { _ in
+      ReleaseGate(
+        version: AppSettings.runsVersion, flag: settings.requiresRunsVersion,
+        isFolderNew: isFolderNew, host: host)
+    }
+    upgrader = AppUpgrader(settings, gates: [gate, runsGate].compactMap(\.self), host: host)
     encodings = EncodingScheduler(host)
     announcement = AppAnnouncement(
       version: settings.version, holdsVersion: settings.holdsVersion.isSet)
     fence = LostNodeFence(settings, isFolderNew: isFolderNew, host: host)
     history = try AppHistory(
-      settings, machine: host.makeMachine(0), folder: host.folder, isFolderNew: isFolderNew,
+      settings, machine: machine, folder: host.folder, isFolderNew: isFolderNew,
       groups: groups, snapshots: snapshots, reactor: host.reactor, logger: host.logger)
   }
 
@@ -39,7 +51,15 @@ final class HostedApp {
 
   func start() throws(ReplicationError) { try history.start() }
 
-  func stop() { history.stop() }
+  func stop() {
+    history.stop()
+    runs?.stop()
+  }
+
+  func leaderChanged(of replica: Group) {
+    gate.open(ifFounding: replica)
+    runsGate?.open(ifFounding: replica)
+  }
 
   func tick(_ now: UInt64) {
     history.tick(
@@ -48,6 +68,8 @@ final class HostedApp {
       covered: host.snapshots.covered)
     upgrader.tick(now)
     gate.share()
+    runsGate?.share()
+    runs?.tick(now)
     fence.tick()
     firstSnapshots.tick(now, host.snapshots)
     encodings.tick(digesting: &history.digesting)
@@ -108,6 +130,13 @@ extension ReplicaHost {
   /// becomes true at a different time on each node, so `apply` must not depend on it: log a command
   /// that switches formats, and that older releases cannot decode.
   package var allRunCurrentRelease: Bool { app?.gate.isOpen ?? false }
+
+  /// `nil` until all nodes know sorted runs, in the same sense.
+  package var runStatus: RunStatus? { app?.runsGate?.isOpen == true ? app?.runs?.status : nil }
+
+  package func runCounters(of group: UInt32) -> RunCounters {
+    app?.runs?.counters[Int(group)] ?? RunCounters()
+  }
 
   /// Set while a reachable peer predates idempotency keys and event handlers.
   package var refusalOfExtendedCommands: ReplicationError? {

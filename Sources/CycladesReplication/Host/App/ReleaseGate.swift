@@ -1,6 +1,6 @@
 import CycladesPaxos
 
-/// Decides when an app's groups may use the formats that Cyclades 0.3.0 does not know.
+/// Decides when an app's groups may use the formats of a cluster version.
 ///
 /// The gate opens for good when a leader requires the cluster version of these formats. Handshakes
 /// spread that to all nodes. From then on an older build opens none of their folders, and stops when
@@ -10,14 +10,17 @@ struct ReleaseGate {
   private let flag: NodeFlag
   private let isFolderNew: Bool
 
-  init(_ settings: AppSettings, isFolderNew: Bool, host: ReplicaHost) {
+  private let version: UInt32
+
+  init(version: UInt32, flag: NodeFlag, isFolderNew: Bool, host: ReplicaHost) {
+    self.version = version
     self.host = host
     self.isFolderNew = isFolderNew
-    flag = settings.requiresClusterVersion
+    self.flag = flag
   }
 
   var isOpen: Bool {
-    flag.isSet || host.folder.identity.requiredVersion >= AppSettings.clusterVersion
+    flag.isSet || host.folder.identity.requiredVersion >= version
   }
 
   /// Passes an open gate between the hosts of this node.
@@ -43,11 +46,11 @@ struct ReleaseGate {
   }
 
   private func isCurrent(_ node: NodeID) -> Bool {
-    host.compatibility(of: node)?.supportedVersion ?? 0 >= AppSettings.clusterVersion
+    host.compatibility(of: node)?.supportedVersion ?? 0 >= version
   }
 
   private func open() {
-    host.require(version: AppSettings.clusterVersion)
+    host.require(version: version)
     flag.set(true, by: host.configuration.share)
   }
 }

@@ -1,0 +1,47 @@
+import CycladesState
+
+/// The keys of a shard's runs. An idempotency key is stored under its own name, which begins with `a`.
+enum RowKey {
+  static let idempotencyKeys = [UInt8(ascii: "a")]
+  static let states = [UInt8(ascii: "s")]
+
+  /// The name of a type has no slash.
+  static func states(ofType type: String) -> [UInt8] { states + type.utf8 + [UInt8(ascii: "/")] }
+
+  static func append(type: RawSpan, key: RawSpan, to output: inout [UInt8]) {
+    output += states
+    output.append(copying: type)
+    output.append(UInt8(ascii: "/"))
+    output.append(copying: key)
+  }
+
+  static func state(of name: RawSpan) -> [UInt8] {
+    let (type, key) = ActorStates.split(name)
+    var output: [UInt8] = []
+    output.reserveCapacity(name.byteCount)
+    append(type: name.extracting(type), key: name.extracting(key), to: &output)
+    return output
+  }
+}
+
+// A row has a state as a snapshot does.
+extension StoredState {
+  /// A row that does not decode gives a state that fails to activate.
+  init(row: RawSpan, deltas: RawSpan = RawSpan()) {
+    guard let base = try? FastDecoder.reading(row, { try StoredState(from: &$0) }) else {
+      self.init()
+      return
+    }
+    self = base
+    var input = ByteReader(deltas)
+    while let delta = try? input.fieldSpan() { apply(delta: delta) }
+  }
+
+  func withRow<Value>(_ body: (RawSpan) -> Value) -> Value {
+    FastEncoder.lend { output in
+      // Only a limit on the encoder could make it throw.
+      try! write(to: &output)
+      return output.withBytes(body)
+    }
+  }
+}

@@ -1,0 +1,242 @@
+import CycladesPaxos
+import CycladesTransport
+import Logging
+
+/// How well a host keeps up with the runs of its groups.
+package struct RunStatus: Sendable {
+  /// Of the sealed rows that are still in memory.
+  package var unwrittenBytes = 0
+  /// The most runs of any group.
+  package var runCountMax = 0
+  /// Whether the disk has completed a run lately. One that hangs is left behind, not waited for.
+  package var isProgressing = false
+  /// Whether the disk has room only for what frees space.
+  package var isDiskFull = false
+
+  package init() {}
+}
+
+/// What a host has done for one group since its start.
+package struct RunCounters: Sendable {
+  package var merges = 0
+  /// Of runs and snapshots.
+  package var writtenBytes = 0
+
+  package init() {}
+}
+
+/// Keeps the files of a host's runs: writes sealed runs, merges them, and deletes those that neither a
+/// machine, a snapshot nor a reader refers to.
+final class RunStore: SnapshotWriterOwner {
+  private enum Job {
+    case flush(Run)
+    case merge(RunMerge)
+  }
+
+  private unowned let host: ReplicaHost
+  /// Several runs share a file when a group has two machines for a while.
+  private var files: [SnapshotID: [Run]] = [:]
+  private var jobs: [SnapshotID: (job: Job, writer: SnapshotWriter)] = [:]
+  /// By group, after a failure.
+  private var mergeAgainAt: [Int: UInt64] = [:]
+  private var flushAgainAt: UInt64 = 0
+  private var isFlushFailing = false
+  private var progressAt: UInt64 = 0
+  private var sweepAt: UInt64 = 0
+  private(set) var status = RunStatus()
+  var counters: [Int: RunCounters] = [:]
+  /// The room that the largest merge may need.
+  private(set) var mergeBytesMax = 0
+  private(set) lazy var transfers = RunTransfers(self, host)
+  private(set) lazy var repairs = RunRepairs(self, host)
+  private lazy var scrubber = RunScrubber(self, host)
+
+  private static let flushesMax = 4
+  /// Two, so that a long merge does not hold up those of all other groups.
+  private static let mergesMax = 2
+  private static let sweepInterval: UInt64 = 100_000_000
+  private static let retryInterval: UInt64 = 1_000_000_000
+  private static let progressTimeout: UInt64 = 3_000_000_000
+
+  init(_ host: ReplicaHost) { self.host = host }
+
+  /// Takes over the runs of the snapshots that the groups start from, and removes all others.
+  func open(keeping snapshots: [StoredSnapshot]) throws(ReplicationError) {
+    for snapshot in snapshots {
+      for run in snapshot.runs { register(run, of: Int(snapshot.id.group)) }
+    }
+    let kept = Set(files.keys.map(SnapshotFormat.name))
+    for name in try Files.names(in: host.folder.path)
+    where SnapshotFormat.isRun(name) && !kept.contains(name) {
+      try Files.removeSoon(host.folder.path + "/" + name)
+    }
+  }
+
+  func stop() {
+    for (_, writer) in exchange(&jobs, with: [:]).values { writer.cancel() }
+    transfers.stop()
+  }
+
+  // MARK: Files
+
+  /// In a fixed order, so that simulations repeat.
+  func ids(where isIncluded: (Run) -> Bool = { _ in true }) -> [SnapshotID] {
+    files.filter { $0.value.contains(where: isIncluded) }.keys.sorted {
+      ($0.group, $0.slot, $0.number) < ($1.group, $1.slot, $1.number)
+    }
+  }
+
+  func runs(_ id: SnapshotID) -> [Run] { files[id] ?? [] }
+  func intactRun(_ id: SnapshotID) -> Run? { runs(id).first { $0.health == .intact } }
+  func isWriting(_ id: SnapshotID) -> Bool { jobs[id] != nil }
+
+  private func register(_ run: Run, of group: Int) {
+    files[SnapshotID(run: run.info, of: group), default: []].append(run)
+  }
+
+  /// Notes that a run's file is durable and intact, also for the runs that share it.
+  func add(_ run: Run, of group: Int, index: RunIndex?) {
+    let id = SnapshotID(run: run.info, of: group)
+    if !runs(id).contains(where: { $0 === run }) { register(run, of: group) }
+    for sharer in runs(id) { sharer.attach(to: host.folder.path(of: id), index: index) }
+  }
+
+  private func removeUnusedFiles() {
+    // A copy of the table or of a list would itself refer to the runs.
+    for id in Array(files.keys) {
+      for place in (0..<files[id]!.count).reversed()
+      where isKnownUniquelyReferenced(&files[id]![place]) {
+        files[id]!.remove(at: place)
+      }
+      // A file that is being replaced may have its new content already.
+      guard files[id]!.isEmpty, !isWriting(id), !transfers.isFetching(id) else { continue }
+      files[id] = nil
+      try? Files.removeSoon(host.folder.path(of: id))
+      host.folder.ballast?.refill()
+    }
+  }
+
+  // MARK: Flushes and merges
+
+  func tick(_ now: UInt64) {
+    transfers.tick(now)
+    startFlushes(now)
+    guard now >= sweepAt else { return }
+    sweepAt = now + Self.sweepInterval
+    removeUnusedFiles()
+    if files.isEmpty { return mergeBytesMax = 0 }
+    // Such a node may well fill its disk, and must still serve deletions after a restart.
+    host.folder.ballast?.keep()
+    startMerges(now)
+    repairs.tick(now)
+    scrubber.tick(now)
+    mergeBytesMax = 0
+    for group in host.held {
+      guard let runs = host.member(group)?.runMachine?.runs else { continue }
+      mergeBytesMax = max(mergeBytesMax, runs.byteCount)
+      host.snapshots.release(runsOutside: runs.all, of: group, now: now)
+    }
+  }
+
+  private var mergeCount: Int {
+    jobs.values.count { if case .merge = $0.job { true } else { false } }
+  }
+
+  private func startFlushes(_ now: UInt64) {
+    status = RunStatus()
+    for group in host.held {
+      guard let runs = host.member(group)?.runMachine?.runs.all, !runs.isEmpty else { continue }
+      status.runCountMax = max(status.runCountMax, runs.count)
+      for run in runs {
+        guard let image = run.image else { continue }
+        status.unwrittenBytes += image.count
+        let id = SnapshotID(run: run.info, of: group)
+        if intactRun(id) != nil {
+          add(run, of: group, index: nil)
+          host.snapshots.runWasWritten(of: group, error: nil)
+        } else if now >= flushAgainAt, jobs.count - mergeCount < Self.flushesMax {
+          start(.flush(run), id, RunImage(image))
+        }
+      }
+    }
+    if status.unwrittenBytes == 0 { isFlushFailing = false }
+    status.isProgressing = now < progressAt + Self.progressTimeout && !isFlushFailing
+    status.isDiskFull = isFlushFailing || host.snapshots.pressure != .normal
+  }
+
+  private func startMerges(_ now: UInt64) {
+    guard mergeCount < Self.mergesMax else { return }
+    let merging = jobs.compactMap { if case .merge = $1.job { Int($0.group) } else { nil } }
+    let due = host.held.compactMap { group -> (group: Int, machine: any RunMachine)? in
+      guard !merging.contains(group), now >= mergeAgainAt[group] ?? 0 else { return nil }
+      return host.member(group)?.runMachine.map { (group, $0) }
+    }
+    for (group, machine) in due.sorted(by: { $0.machine.runs.count > $1.machine.runs.count }) {
+      guard mergeCount < Self.mergesMax, let inputs = machine.runs.nextMerge(),
+        inputs.allSatisfy({ $0.health == .intact })
+      else { continue }
+      let merge = RunMerge(inputs, fold: machine.fold, plantedBug: host.configuration.plantedBug)
+      let id = SnapshotID(run: merge.info, of: group)
+      if let run = intactRun(id) {
+        machine.runs.adopt(run)
+      } else if merge.info.compacts
+        || host.snapshots.space.fits(inputs.reduce(0) { $0 + $1.info.byteCount })
+      {
+        start(.merge(merge), id, merge)
+      }
+    }
+  }
+
+  private func start(_ job: Job, _ id: SnapshotID, _ source: any SnapshotSource) {
+    if isWriting(id) || transfers.isFetching(id) { return }
+    do {
+      let writer = try SnapshotWriter(
+        id, nil, source, cluster: host.cluster, node: host.node, folder: host.folder,
+        reactor: host.reactor, owner: self)
+      jobs[id] = (job, writer)
+    } catch {
+      failed(job, of: Int(id.group), error)
+    }
+  }
+
+  func written(_ file: StoredSnapshot) {
+    let group = Int(file.id.group)
+    switch jobs.removeValue(forKey: file.id)?.job {
+    case nil: return
+    case .flush(let run):
+      isFlushFailing = false
+      add(run, of: group, index: try? run.index())
+      host.snapshots.runWasWritten(of: group, error: nil)
+    case .merge(let merge):
+      guard let run = merge.run else {
+        try? Files.remove(file.path)
+        return failed(.merge(merge), of: group, ReplicationError(.ioFailed, "an input is damaged"))
+      }
+      add(run, of: group, index: try? run.index())
+      host.member(group)?.runMachine?.runs.adopt(run)
+      counters[group, default: .init()].merges += 1
+    }
+    counters[group, default: .init()].writtenBytes += file.byteCount
+    progressAt = host.now
+    startFlushes(host.now)
+    startMerges(host.now)
+  }
+
+  func notWritten(_ id: SnapshotID, _ error: ReplicationError) {
+    if let job = jobs.removeValue(forKey: id)?.job { failed(job, of: Int(id.group), error) }
+  }
+
+  private func failed(_ job: Job, of group: Int, _ error: ReplicationError) {
+    let metadata: Logger.Metadata = ["group": "\(group)", "error": "\(error)"]
+    guard case .flush = job else {
+      mergeAgainAt[group] = host.now + 5 * Self.retryInterval
+      return host.logger.warning("cannot merge runs; retrying later", metadata: metadata)
+    }
+    flushAgainAt = host.now + Self.retryInterval / 4
+    if !exchange(&isFlushFailing, with: true) {
+      host.logger.error(
+        "cannot write a run; actors cannot grow until a retry succeeds", metadata: metadata)
+    }
+    host.snapshots.runWasWritten(of: group, error: error)
+  }
+}

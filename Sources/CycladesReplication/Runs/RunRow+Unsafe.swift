@@ -1,0 +1,74 @@
+internal import CCycladesRuns
+
+/// What a row says of its key.
+package enum RowKind: Equatable, Sendable {
+  case value
+  /// A value that merges drop after a log time.
+  case expiring(deadline: UInt64)
+  case tombstone
+  /// Changes to an older row. Those of several rows are joined, the oldest first.
+  case deltas
+}
+
+extension cyc_run_row {
+  var rowKind: RowKind {
+    switch Int(unsafe kind) {
+    case CYC_RUN_TOMBSTONE: .tombstone
+    case CYC_RUN_DELTA: .deltas
+    case CYC_RUN_EXPIRING: .expiring(deadline: unsafe deadline)
+    default: .value
+    }
+  }
+
+  func withSpans<Value>(_ body: (_ key: RawSpan, _ value: RawSpan) throws -> Value) rethrows
+    -> Value
+  {
+    let key = unsafe UnsafeRawBufferPointer(start: self.key, count: key_size)
+    let value = unsafe UnsafeRawBufferPointer(start: self.value, count: value_size)
+    return try unsafe body(RawSpan(_unsafeBytes: key), RawSpan(_unsafeBytes: value))
+  }
+
+  static func with<Value>(
+    _ key: RawSpan, _ kind: RowKind, _ value: RawSpan, _ body: (inout cyc_run_row) -> Value
+  ) -> Value {
+    unsafe key.withUnsafeBytes { key in
+      unsafe value.withUnsafeBytes { value in
+        var row = unsafe cyc_run_row(
+          key: key.baseAddress?.assumingMemoryBound(to: UInt8.self),
+          value: value.baseAddress?.assumingMemoryBound(to: UInt8.self), key_size: key.count,
+          value_size: value.count, deadline: .max, kind: UInt8(CYC_RUN_VALUE))
+        switch kind {
+        case .value: break
+        case .tombstone: unsafe row.kind = UInt8(CYC_RUN_TOMBSTONE)
+        case .deltas: unsafe row.kind = UInt8(CYC_RUN_DELTA)
+        case .expiring(let deadline):
+          unsafe row.kind = UInt8(CYC_RUN_EXPIRING)
+          unsafe row.deadline = deadline
+        }
+        return unsafe body(&row)
+      }
+    }
+  }
+}
+
+enum RunBlock {
+  /// Passes the row of a key, if the block has one; false if the block is damaged.
+  static func find(
+    _ key: [UInt8], in block: RawSpan, at offset: Int, of info: RunInfo,
+    _ body: (RowKind, RawSpan) -> Void
+  ) -> Bool {
+    unsafe block.withUnsafeBytes { block in
+      let rows = unsafe block.baseAddress?.assumingMemoryBound(to: UInt8.self)
+      let size = unsafe cyc_run_block_open(rows, block.count, UInt64(offset), info.salt)
+      var position = unsafe cyc_run_row_seek(rows, size, key, key.count)
+      var row = unsafe cyc_run_row()
+      if unsafe cyc_run_row_next(rows, size, &position, &row),
+        unsafe cyc_run_compare(row.key, row.key_size, key, key.count) == 0
+      {
+        let kind = unsafe row.rowKind
+        unsafe row.withSpans { body(kind, $1) }
+      }
+      return size > 0
+    }
+  }
+}
