@@ -53,7 +53,8 @@ final class Driver: Sendable {
       orders.withLock { $0 = Array(repeating: 0, count: numbers[0]) }
       try await forEach(below: count) { try await self.customer($0).create() }
     case "write": try await forEach(below: numbers[0]) { try await self.order(self.scattered($0)) }
-    case "read": try await forEach(below: numbers[0]) { try await self.check(self.scattered($0)) }
+    case "read":
+      try await forEach(below: numbers[0]) { try await self.check(self.scattered(numbers[1] + $0)) }
     case "keyed":
       try await forEach(below: numbers[0]) { [self] in try await order($0 % count, as: UUID()) }
     case "zipf": return try await zipf(callers: numbers[0], seconds: numbers[1])

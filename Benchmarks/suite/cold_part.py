@@ -111,14 +111,15 @@ def _key_bytes(setup: Setup) -> float:
 
 
 def _cold_calls(setup: Setup, cluster: Cluster) -> dict[str, list[float]]:
-    """Both clusters evict at once, and the second is so small that it has no runs."""
+    """Each turn reads other actors. The second cluster evicts at once, and is so small that it has no runs."""
     with contextlib.ExitStack() as cleanup:
         warm = Cluster(cleanup, setup, mebibytes=4096, activations=1)
         warm.start(1, 2, 3)
         warm.ask("fill", READS)
         before, ratios = cluster.ask("status")["reads"], []
-        for _ in range(setup.rounds):
-            ratios.append(cluster.cpu_of("read", READS) / warm.cpu_of("read", READS))
+        for turn in range(setup.rounds):
+            first = UPDATES + turn * READS
+            ratios.append(cluster.cpu_of("read", READS, first) / warm.cpu_of("read", READS, first))
         if warm.ask("status")["runs"]:
             raise Failure("the actors that should be in memory are in runs")
     return {COLD_CALL: ratios, DISK_READS: [(cluster.ask("status")["reads"] - before) / READS / setup.rounds]}

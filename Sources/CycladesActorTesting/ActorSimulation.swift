@@ -176,6 +176,9 @@ public final class ActorSimulation: @unchecked Sendable {
     }
   }
 
+  /// Reads the runs of all replicas, which starts the repair of a damaged one.
+  package var canReadAllRuns: Bool { nodes.canReadAllRuns }
+
   /// Changes with every failover.
   package var terms: [UInt64?] { nodes.terms }
 

@@ -108,6 +108,14 @@ final class SimulatedNodes {
     }
   }
 
+  var canReadAllRuns: Bool {
+    ids.allSatisfy { id in
+      (0..<UInt32(options.shards)).allSatisfy { shard in
+        (try? nodes[id]!.shards.access.machine(of: shard)?.state.checkSizes() ?? ()) != nil
+      }
+    }
+  }
+
   // MARK: Time
 
   func schedule(after delay: Duration, _ body: @escaping () throws -> Void) {

@@ -1,3 +1,4 @@
+import CycladesActorTesting
 import CycladesReplication
 import CycladesState
 import CycladesTransport
@@ -194,6 +195,27 @@ extension ActorCluster {
     #expect(try files("run", of: 5).count == 3)
     try await restored.expectFolders(1500)
     await restored.stop()
+  }
+
+  @Test("the scrubber repairs runs that no call reads", arguments: [true, false])
+  func scrubbing(isDue: Bool) throws {
+    var (knobs, options) = (Knobs(), ActorOptions())
+    if isDue { knobs.runScrubSeconds = 4 }
+    options.shards = 2
+    options.sealBytes = 1000
+    try Knobs.$current.withValue(knobs) {
+      // This seed damages the runs of one node until the faults end.
+      try ActorSimulation.run([Folder.self], seed: 1, options: options) { simulation in
+        for key in 0..<20 {
+          try? await simulation.cluster.actor(Folder.self, "\(key)").write(500)
+          await simulation.sleep(for: .milliseconds(30))
+        }
+        await simulation.sleep(for: .seconds(6))
+        await simulation.endFaults()
+        await simulation.sleep(for: .seconds(10))
+        #expect(simulation.canReadAllRuns == isDue)
+      }
+    }
   }
 
   @Test("a row that differs changes the replies that replicas compare", arguments: [true, false])

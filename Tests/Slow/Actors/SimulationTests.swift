@@ -381,7 +381,7 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 may take
   /// a quarter of an hour, and prints the seed to put here.
   private static let knownSeeds: [ActorBug: UInt64] = [
-    .staleCommit: 14, .staleRead: 152, .retryRunsTwice: 3, .timeoutRestartsShard: 5,
+    .staleCommit: 15, .staleRead: 152, .retryRunsTwice: 3, .timeoutRestartsShard: 5,
     .forgetsOutbox: 3, .repliesBeforeCommit: 2, .runDeletedEarly: 3, .damageIsAbsence: 13,
   ]
 
