@@ -45,7 +45,7 @@ final class Run: Sendable {
     set { state.withLock { $0.health = newValue } }
   }
 
-  /// Reads from a durable file from now on. The run is damaged if no index is known.
+  /// Replaces the image in memory with its durable file. Without an index, the run is damaged.
   func attach(to path: String, index: RunIndex? = nil) {
     state.withLock {
       $0.path = path

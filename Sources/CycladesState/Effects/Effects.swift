@@ -163,7 +163,7 @@ package final class Effects {
     DeadlineTable.byteCount(of: .init(value: kept, deadline: 0, order: 0), ExactString(name))
   }
 
-  /// For a state that stores these keys elsewhere from now on.
+  /// Drops idempotency keys that the state keeps in its own storage.
   package func removeKeys(where isRemoved: (String) -> Bool) {
     keys = DeadlineTable(keys.entries.filter { !isRemoved($0.key.text) })
   }

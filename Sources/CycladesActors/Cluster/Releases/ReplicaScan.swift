@@ -22,10 +22,10 @@ struct ReplicaScan: Sendable {
     var rows: StateCursor?
     var isFinished = false
 
-    var blocks: Bool { replica.cold != nil && !skipsRuns }
+    var readsRuns: Bool { replica.cold != nil && !skipsRuns }
 
     mutating func next(keyBytes: Int) throws -> [(key: String, state: StoredState)] {
-      guard blocks else {
+      guard readsRuns else {
         let page = replica.states.states(ofType: type, from: cursor, keyBytesTarget: keyBytes)
         cursor = page.next
         isFinished = page.next == nil
@@ -50,7 +50,7 @@ struct ReplicaScan: Sendable {
   private nonisolated(nonsending) func next(of pages: inout Pages, keyBytes: Int) async
     -> [(key: String, state: StoredState)]?
   {
-    guard pages.blocks else { return try? pages.next(keyBytes: keyBytes) }
+    guard pages.readsRuns else { return try? pages.next(keyBytes: keyBytes) }
     let read = await runtime.offload { [pages] in
       var pages = pages
       return (page: try? pages.next(keyBytes: keyBytes), rest: pages)
