@@ -46,6 +46,19 @@ distributed actor Forum: DurableActor {
   }
 
   distributed func remove(at index: Int) { state.list.remove(at: index) }
+
+  /// Copies an entry to this forum and to "other", by a task that has no turn.
+  distributed func repostDetached(_ index: Int) async {
+    let (list, other) = (state.list, actorSystem.actor(Forum.self, "other"))
+    let task = Task.detached {
+      let remark = list[index]
+      try? await other.fill(remark.number + 1)
+      return remark
+    }
+    await state.list.append(task.value)
+  }
+
+  distributed func count() -> Int { state.list.count }
 }
 
 distributed actor Diary: DurableActor {
@@ -101,6 +114,23 @@ distributed actor IndexedDiary: DurableActor {
     }
     Remark.refused.store(-1, ordering: .relaxed)
     #expect(try await forum.find(501) == [501, 501])
+    await memory.cluster.stop()
+  }
+
+  @Test func anEntryThatFailsInADetachedTaskChangesNoActor() async throws {
+    let memory = try await InMemoryActors([Forum.self])
+    let (forum, other) = (
+      memory.cluster.actor(Forum.self, "a"), memory.cluster.actor(Forum.self, "other")
+    )
+    try await forum.fill(1000)
+    await memory.evictAll()
+    Remark.refused.store(501, ordering: .relaxed)
+    let error = await #expect(throws: ActorError.self) { try await forum.repostDetached(501) }
+    #expect(error?.code == .coding && error?.outcome == .notDone)
+    Remark.refused.store(-1, ordering: .relaxed)
+    #expect(try await [forum.count(), other.count()] == [1000, 0])
+    try await forum.repostDetached(501)
+    #expect(try await [forum.count(), other.count()] == [1001, 502])
     await memory.cluster.stop()
   }
 

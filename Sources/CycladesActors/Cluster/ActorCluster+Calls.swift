@@ -102,9 +102,10 @@ extension ActorCluster {
       return .empty
     }
     var request = Request(actor: actor, invocation: invocation)
-    let turn = Turn.current.flatMap { client == nil && $0.beginAwaiting(actor) ? $0 : nil }
+    let current = Turn.current
+    if let doom = current?.doom { throw ActorError(.coding, actor, .notDone, doom) }
+    let turn = current.flatMap { client == nil && $0.beginAwaiting(actor) ? $0 : nil }
     defer { turn?.endAwaiting(actor) }
-    if let doom = turn?.doom { throw ActorError(.coding, actor, .notDone, doom) }
     if let turn { request.callers = turn.callers + [turn.actor] }
     if let first = request.callers.firstIndex(of: actor) {
       return try CallResult.cycle(request.callers[first...] + [actor]).get(actor)

@@ -62,7 +62,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   private(set) var actor: Actor
   private let shared: Shared
   private var tracker = StateTracker()
-  private let isLazy: Bool
+  /// `nil` if all entries are decoded at activation.
+  let lazyFailure: LazyFailure?
   private let memory: StateMemory?
   /// The state as of the last commit; `nil` if a method could change a copy too.
   private var saved: Actor.State?
@@ -76,7 +77,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   init(
     _ stored: StoredState?, _ shared: Shared, in cluster: ActorCluster, isReadable: Bool
   ) async throws {
-    self.isLazy = isReadable && !shared.decodesEagerly.load(ordering: .relaxed)
+    lazyFailure = isReadable && !shared.decodesEagerly.load(ordering: .relaxed) ? .init() : nil
     self.shared = shared
     memory = await Self.memory(shared, in: cluster)
     actor = Actor(actorSystem: cluster)
@@ -104,12 +105,11 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     throws
   {
     var onFailure: (@Sendable (any Error) -> Void)?
-    if isLazy {
+    if let lazyFailure {
       onFailure = { [shared] error in
         shared.decodesEagerly.store(true, ordering: .relaxed)
-        let reason = "a stored entry of \(Actor.typeName) does not decode: \(error). It is intact"
-        guard let turn = Turn.current else { preconditionFailure(reason) }
-        turn.doom = reason
+        lazyFailure.record(
+          "a stored entry of \(Actor.typeName) does not decode: \(error). It is intact")
       }
     }
     tracker = try StateTracker(

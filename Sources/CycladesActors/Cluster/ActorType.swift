@@ -148,7 +148,7 @@ final class ActorType: Sendable {
     } catch {
       run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
     }
-    defer { discardIfDoomed(run, cluster) }
+    defer { discard(run, ifDoomedBy: instance.lazyFailure, cluster) }
     if let request = changeRequest(after: run, method, cluster.options) {
       do throws(ActorError) {
         run.state = try await instance.change(request)
@@ -166,8 +166,10 @@ final class ActorType: Sendable {
     if await !instance.rollBack(in: cluster) { run.instance = nil }
   }
 
-  private static func discardIfDoomed(_ run: MethodRun, _ cluster: ActorCluster) {
-    guard let doom = run.turn.doom else { return }
+  private static func discard(
+    _ run: MethodRun, ifDoomedBy failure: LazyFailure?, _ cluster: ActorCluster
+  ) {
+    guard let doom = run.turn.doom ?? failure?.reason else { return }
     cluster.releaseCheck?.recheck(shardOf: run.turn.actor)
     run.result = .failure(.coding, doom)
     run.instance = nil
