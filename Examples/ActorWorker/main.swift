@@ -4,6 +4,7 @@
 //   ActorWorker node - - -                 the same, configured by the environment
 //   ActorWorker faulty ID FOLDER PORTS     crashes as its input says; see Faulty.swift
 //   ActorWorker backlog - - -              fills mailboxes as its input says; see Backlog.swift
+//   ActorWorker documents - - -            stores, checks and deletes states; see Documents.swift
 //   ActorWorker backups ID FOLDER PORTS    takes and restores backups; see Backups.swift
 //   ActorWorker orders ID FOLDER PORTS     charges orders; see Orders.swift
 //   ActorWorker customers - - PORTS        places orders as a client
@@ -157,6 +158,11 @@ if words[1] == "source" {
 
 if words[1] == "orders" {
   try await serveOrders(configuration)
+  exit(0)
+}
+
+if words[1] == "documents" {
+  try await serveDocuments(configuration)
   exit(0)
 }
 

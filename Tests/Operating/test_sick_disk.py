@@ -6,13 +6,18 @@ from nodes import ROOT, NodeTest
 from support import CYCLADES
 
 
+def preload_delay(test):
+    """Makes the nodes of `test` obey the files that slow_disk.c reads."""
+    library = test.folder / "slow_disk.so"
+    source = ROOT / "Tests/Operating/slow_disk.c"
+    test.run_program("clang", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", library, source)
+    test.env |= {"LD_PRELOAD": str(library), "DELAY_FOLDER": str(test.folder), "CYCLADES_IO": "epoll"}
+
+
 class SickDiskTest(NodeTest):
     def setUp(self):
         super().setUp()
-        library = self.folder / "slow_disk.so"
-        source = ROOT / "Tests/Operating/slow_disk.c"
-        self.run_program("clang", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", library, source)
-        self.env |= {"LD_PRELOAD": str(library), "DELAY_FOLDER": str(self.folder), "CYCLADES_IO": "epoll"}
+        preload_delay(self)
 
     def check_faults(self, healthy, sick, *connect):
         check = [CYCLADES, "status", "--check", *connect]
