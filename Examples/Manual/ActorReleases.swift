@@ -13,6 +13,12 @@ distributed actor Contact: DurableActor {
   }
   var state = State()
 
+  static let renamedMethods = ["rename(_:)": "setName(_:title:)"]
+
+  distributed func setName(_ name: String, title: String?) {
+    state.familyName = title.map { "\($0) \(name)" } ?? name
+  }
+
   distributed func greeting() -> String { "Dear \(state.givenName)" }
 }
 
