@@ -107,6 +107,59 @@ private struct Cents: BatchJob {
   static func combine(_ total: inout Int, _ cents: Int) { total += cents }
 }
 
+private struct Halves: BatchJob {
+  typealias Key = Int
+
+  static let name = "halves"
+  static let columns: [BatchColumn] = [.integer("id")]
+
+  init(arguments: [String]) {}
+
+  func map(_ batch: borrowing ColumnBatch, into output: inout BatchOutput<Self>) throws {
+    try output.emit(by: "id") { _ in 1 }
+  }
+
+  static func combine(_ total: inout Int, _ count: Int) { total += count }
+
+  func reduce(_ id: Int, _ totals: some Sequence<Int>) -> Double { Double(totals.reduce(0, +)) / 2 }
+}
+
+private struct Twice: CombiningTypedJob, MultiRowJob {
+  struct Row: Decodable { var id: Int }
+  struct Refused: Error {}
+
+  static let name = "twice"
+  static let (inMap, inReduce) = (JobCounter(3, "in map"), JobCounter(4, "in reduce"))
+
+  init(arguments: [String]) {}
+
+  func map(_ row: Row, emit: (Int, Int) throws -> Void) throws {
+    if row.id == 3 { Self.inMap.increment() }
+    try emit(row.id, 1)
+  }
+
+  static func combine(_ total: inout Int, _ count: Int) { total += count }
+
+  func reduce(_ id: Int, _ totals: some Sequence<Int>, emit: (Int) throws -> Void) throws {
+    if id == 4 { Self.inReduce.increment() }
+    if id == 5 { throw Refused() }
+    let total = totals.reduce(0, +)
+    for _ in 0..<2 { try emit(total) }
+  }
+}
+
+private struct Copy<Cell: Codable & SendableMetatype>: TypedJob {
+  struct Row: Decodable { var unitPrice: Cell }
+
+  static var name: String { "copy" }
+
+  init(arguments: [String]) {}
+
+  func map(_ row: Row, emit: (Int, Cell) throws -> Void) throws { try emit(0, row.unitPrice) }
+
+  func reduce(_ key: Int, _ cells: some Sequence<Cell>) -> [Cell] { Array(cells) }
+}
+
 private class Base: Decodable { let id: Int }
 
 /// Reads its columns by two types of keys.
@@ -293,6 +346,61 @@ private struct Print<Row: Printed>: TypedJob {
     try run(Print<Either>.self, job)
     let keys = try MapReduce.results(of: Print<Either>.self, in: job.output).map(\.key)
     #expect(keys == ["number(7)", #"text("7")"#])
+  }
+
+  @Test func aCombiningJobKeepsItsOwnReduce() throws {
+    var jobs = JobRegistry()
+    jobs.register(Halves.self)
+    let job = try configuration("halves", "id\n1\n1\n1\n")
+    _ = try MapReduce.run(job, jobs: jobs, logger: quiet)
+    #expect(try MapReduce.lines(of: job.output) == [#"{"key":1,"value":1.5}"#])
+    #expect(try MapReduce.run(Twice.self, on: [.init(id: 1), .init(id: 1)])[1] == [2, 2])
+  }
+
+  @Test(arguments: [3, 4]) func aCounterThatIsNotListedIsReported(index: Int) throws {
+    let warnings = try run(Twice.self, configuration("twice", "id\n1\n\(index)\n")).warnings
+    #expect(warnings.count == 1 && warnings[0].contains("the index \(index)"))
+    #expect { try MapReduce.run(Twice.self, on: [.init(id: index)]) } throws: {
+      "\($0)".contains("the index \(index)")
+    }
+  }
+
+  @Test func anErrorOfReduceNamesItsKey() {
+    #expect { try run(Twice.self, configuration("twice", "id\n1\n5\n")) } throws: {
+      "\($0)".contains("in reduce, at the key 5") && "\($0)".contains("Refused")
+    }
+  }
+
+  @Test func datesKeepTheirCalendar() throws {
+    let days = ["0001-01-01", "1500-03-01", "1582-10-10"]
+    let job = try configuration(
+      "copy", (["unitPrice"] + days + ["infinity"]).joined(separator: "\n"))
+    try run(Copy<Date>.self, job)
+    let texts = (days + ["4001-01-01"]).map { "\"\($0)T00:00:00Z\"" }.joined(separator: ",")
+    #expect(try MapReduce.lines(of: job.output) == [#"{"key":0,"value":[\#(texts)]}"#])
+  }
+
+  @Test(arguments: ["unit_price\n2\n", #"{"Unit Price":2}"#])
+  func aFilesColumnComesBeforeAFolders(text: String) throws {
+    try FileManager.default.createDirectory(
+      atPath: folder.file("table/unitPrice=9"), withIntermediateDirectories: true)
+    _ = try folder.write("table/unitPrice=9/rows", text)
+    var job = try configuration("copy")
+    job.inputs = [folder.file("table")]
+    try run(Copy<Int>.self, job)
+    #expect(try MapReduce.results(of: Copy<Int>.self, in: job.output).map(\.value) == [[2]])
+  }
+
+  @Test func twoColumnsForOnePropertyGetAWarning() throws {
+    let summary = try run(Copy<Int>.self, configuration("copy", "unit_price,Unit Price\n1,2\n"))
+    #expect(summary.warnings.joined().contains("of several columns"))
+  }
+
+  @Test func aNestedOptionalThatNoInputHasGetsAWarning() throws {
+    struct Price: Codable { var cents: Int?, currency: String? }
+    let rows = [#"{"unitPrice":{}}"#, #"{"unitPrice":{"cents":1,"curency":"EUR"}}"#]
+    let warnings = try run(Copy<Price>.self, configuration("copy", rows[0], rows[1])).warnings
+    #expect(warnings.count == 1 && warnings[0].contains("\"currency\""))
   }
 
   @Test func aResultThatJSONCannotHoldNamesItsKey() {

@@ -181,6 +181,17 @@ class RowShapes(JobTest):
             for found, wanted in zip(table.to_pylist(), expected, strict=True):
                 self.assertEqual(comparable(found), wanted, f"TABLE_FIRST_SEED={seed}, {kind}")
 
+    def test_stored_floats_are_the_integers_of_their_values(self):
+        plain = {"full_name": ["a"], "small": [1.0], "share": [0.5], "single": [0.5], "is_paid": [True], "colour": ["red"]}
+        empty = {"items": ["[]"], "waits": ["[]"], "tokens": ["[]"], "scores": ["{}"], "names": ["{}"]}
+        for shape, columns, expected in [
+            ("scalars", plain | {"count": [2.0**62], "large": pa.array([2.0**40], pa.float32())}, {"count": 2**62, "large": 2**40}),
+            ("nested", empty | {"grid": [[[2.0**62, float("nan")]]]}, {"grid": [[2**62, None]]}),
+        ]:
+            pq.write_table(pa.table(columns), self.folder / "floats.parquet")
+            [row] = pq.read_table(self.read(shape, self.folder / "floats.parquet", "parquet")).to_pylist()
+            self.assertEqual({name: row[name] for name in expected}, expected)
+
     def test_every_format_gives_the_values_that_were_written(self):
         for seed in range(FIRST_SEED, FIRST_SEED + SEEDS):
             for shape in SHAPES:

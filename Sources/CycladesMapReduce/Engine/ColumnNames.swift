@@ -43,6 +43,12 @@ struct ColumnNames {
     return all.first { Self.letters($0) == wanted }
   }
 
+  /// Whether a property has no column of its own spelling, and several of others.
+  func isAmbiguous(property: String) -> Bool {
+    let wanted = Self.letters(property)
+    return index(of: property) == nil && all.count { Self.letters($0) == wanted } > 1
+  }
+
   static func letters(_ name: String) -> String { name.lowercased().filter { !" _-".contains($0) } }
 
   /// The first names, for a message.

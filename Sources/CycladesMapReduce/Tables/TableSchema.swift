@@ -5,11 +5,13 @@ extension TableRequest {
     var seen: Set<String> = []
     guard extra == .own else { return (columns + extraColumns).filter { seen.insert($0).inserted } }
     var known = layout.names
-    for name in folderColumns where known.index(of: name) == nil { known.append(name) }
+    // A file's own column comes before a folder's, however they are spelled.
+    let folders = folderColumns.filter { layout.names.name(ofProperty: $0) == nil }
+    for name in folders where known.index(of: name) == nil { known.append(name) }
     var names = (properties ?? []).compactMap { column(ofProperty: $0, in: known, layout) }
     if layout.isJSON {
       // Other keys come from the whole line.
-      names += folderColumns.filter { layout.names.index(of: $0) == nil }
+      names += folders
     } else if properties == nil || profile.isComplete {
       names += known.all.filter {
         layout.names.index(of: $0).flatMap { layout.stored?[$0].kind } != .unsupported

@@ -85,6 +85,16 @@ internal import CycladesReplication
     try typed?.endRow(into: &output)
   }
 
+  /// Adds the key to an error of the job's own.
+  @usableFromInline func failure(_ error: any Error, at key: some Encodable) -> any Error {
+    let wrapped = MapReduceError(wrapping: error)
+    guard !(error is MapReduceError || error is AttemptFailed), wrapped.code == .job,
+      let node = try? tree.replace(with: key)
+    else { return error }
+    return MapReduceError(
+      .job, "the job failed in reduce, at the key \(tree.excerpt(of: node))", cause: error)
+  }
+
   func finish(_ output: inout ReduceOutput) throws { try typed?.flush(into: &output) }
 
   /// Calls `body` with the node, the shape and the index of each column.

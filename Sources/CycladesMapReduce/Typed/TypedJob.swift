@@ -88,7 +88,6 @@ public struct NoRow: Decodable, Sendable {}
 ///
 /// `reduce` then gets totals of consecutive values. If it is left out, it combines these too.
 public protocol CombiningTypedJob: TypedJob {
-
   /// The type of the values, which is inferred from `combine` too.
   associatedtype Value
   /// The result for one key.
@@ -96,6 +95,15 @@ public protocol CombiningTypedJob: TypedJob {
 
   /// Adds a value, or a total of later values, to a total. It must be associative.
   static func combine(_ total: inout Value, _ value: Value)
+
+  // Restated, or the compiler may settle on the default `Output` before it looks at the job's `reduce`.
+
+  /// Returns the result for one key, from its totals.
+  mutating func reduce(_ key: Key, _ values: some Sequence<Value>) throws -> Output
+
+  /// Emits the results for one key, if the job is a ``MultiRowJob`` too.
+  mutating func reduce(_ key: Key, _ values: some Sequence<Value>, emit: (Output) throws -> Void)
+    throws
 }
 
 extension CombiningTypedJob where Output == Value {
@@ -114,7 +122,18 @@ public protocol MultiRowJob: TypedJob {}
 extension MultiRowJob {
   /// Throws, because the job has no single result.
   public func reduce(_ key: Key, _ values: some Sequence<Value>) throws -> Output {
-    throw MapReduceError(.job, "the job '\(Self.name)' must implement reduce(_:_:emit:)")
+    throw Self.noSingleResult
+  }
+
+  fileprivate static var noSingleResult: MapReduceError {
+    MapReduceError(.job, "the job '\(name)' must implement reduce(_:_:emit:)")
+  }
+}
+
+extension MultiRowJob where Self: CombiningTypedJob, Output == Value {
+  /// Throws, because the job has no single result.
+  public func reduce(_ key: Key, _ values: some Sequence<Value>) throws -> Output {
+    throw Self.noSingleResult
   }
 }
 

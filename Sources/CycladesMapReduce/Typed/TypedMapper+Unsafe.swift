@@ -3,10 +3,15 @@
   private let requests: [TableRequest]
   private let tables: TableMapper
   private let records: RecordMapper
+  private let memory: PairMemory
+  private let counters: [JobCounter]
   private var hasRecords = false
 
-  init(_ context: MapContext, _ requests: [TableRequest], keys: [RowKeys?], _ map: TypedMap) {
-    self.requests = requests
+  init(
+    _ context: MapContext, _ requests: [TableRequest], keys: [RowKeys?], _ map: TypedMap,
+    counters: [JobCounter]
+  ) {
+    (self.requests, memory, self.counters) = (requests, context.work.memory, counters)
     tables = TableMapper(context, requests, TypedBatches(map, keys, context.work.memory))
     var binary = context
     binary.format = .lengthPrefixed
@@ -40,7 +45,10 @@
     return try hasRecords || tables.step()
   }
 
-  func finish() throws { try tables.finish() }
+  func finish() throws {
+    try tables.finish()
+    memory.warnOfUnlistedCounts(among: counters)
+  }
 }
 
 private final class TypedBatches: BatchMapper {

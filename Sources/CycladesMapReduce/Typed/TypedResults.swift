@@ -21,7 +21,9 @@ extension MapReduce {
         )
       } catch {
         throw MapReduceError(
-          .input, "'\(output)' has \(line.utf8.excerpt()), which is not a result of '\(Job.name)'")
+          .input,
+          "'\(output)' has \(line.utf8.excerpt()), which is not a result of '\(Job.name)' in JSON Lines"
+        )
       }
     }
     let keys = KeyWriter<Job.Key>(checkedMax: .max)
@@ -40,6 +42,7 @@ extension MapReduce {
     _ type: Job.Type, on rows: some Sequence<Job.Row>, second: [Job.SecondRow] = [],
     arguments: [String] = []
   ) throws -> JobResults<Job> {
+    try JobCounter.checkDistinct(Job.counters)
     var job = try Job(arguments: arguments)
     let (keys, values) = (KeyWriter<Job.Key>(checkedMax: .max), ValueCodec<Job.Value>())
     let (memory, combine) = (try PairMemory(), combiner(of: type))
@@ -70,6 +73,9 @@ extension MapReduce {
       }
     }
     let counts = memory.takeCounters()
+    if let text = JobCounter.unlisted(counts, among: Job.counters) {
+      throw MapReduceError(.usage, text)
+    }
     return JobResults(
       rows: results,
       counters: Dictionary(Job.counters.map { ($0.name, counts[$0.index]) }, uniquingKeysWith: +))

@@ -46,15 +46,18 @@ extension JobRegistry {
       [fields == nil ? RowKeys(of: Job.Row.self) : nil]
       + (hasSecond ? [RowKeys(of: Job.SecondRow.self)] : [])
     var code = JobCode(name: Job.name) { setup in
+      try JobCounter.checkDistinct(Job.counters)
       let typed = try makeTask(setup.arguments)
       let results = try ResultWriter(Job.self, setup)
       return TaskCode(columns: results.columns) { context in
-        TypedMapper(context, setup.tables, keys: keys, try typed.makeMap(context.work))
+        let map = try typed.makeMap(context.work)
+        return TypedMapper(context, setup.tables, keys: keys, map, counters: Job.counters)
       } merge: { groups, limit, output in
         try output.memory.counting {
           for _ in 0..<limit {
             guard try groups.nextGroup() else {
               try results.finish(&output)
+              output.memory.warnOfUnlistedCounts(among: Job.counters)
               return false
             }
             try typed.reduce(groups, results, &output)
@@ -102,9 +105,13 @@ extension JobRegistry {
       let key = try groups.withKey { try keys.codec.read($0) }
       try keys.check(key)
       let sequence = GroupValues(groups, values)
-      try state.job.reduce(key, sequence) {
-        if let failure = sequence.failure { throw failure }
-        try results.write(key, $0, into: &output)
+      do {
+        try state.job.reduce(key, sequence) {
+          if let failure = sequence.failure { throw failure }
+          try results.write(key, $0, into: &output)
+        }
+      } catch {
+        throw results.failure(error, at: key)
       }
       if let failure = sequence.failure { throw failure }
     }

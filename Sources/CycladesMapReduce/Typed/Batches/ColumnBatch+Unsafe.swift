@@ -186,7 +186,7 @@ public struct ColumnBatch: ~Copyable {
       }
     case .integer:
       if cell >= 0, !column.isOptional,
-        let all = try unsafe table.rows.narrowed(cells.numbers(cell), places: column.decimalPlaces)
+        let all = try unsafe cells.integers(cell, places: column.decimalPlaces)
       {
         unsafe result.values = all
         break

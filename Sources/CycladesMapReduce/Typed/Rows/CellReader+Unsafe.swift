@@ -169,7 +169,7 @@ internal import FoundationEssentials
 
   // MARK: Numbers
 
-  @inline(__always) func numbers(_ cell: Int) throws -> cyc_column {
+  @inline(__always) private func numbers(_ cell: Int) throws -> cyc_column {
     try unsafe slots[cell].numbers ?? loadNumbers(cell)
   }
 
@@ -216,6 +216,24 @@ internal import FoundationEssentials
     return try irregular(cell) { try row.number(cell)?.trimmed.fixed }
   }
 
+  /// The same for an integer. The shortest decimal of a large float is another integer than its value.
+  @inline(__always) private func whole(_ cell: Int) throws -> FixedDecimal? {
+    let shortest = try fixed(cell)
+    guard shortest != nil, holdsFloats(cell) else { return shortest }
+    let value = unsafe slots[cell].stored.values.assumingMemoryBound(to: Double.self)[number]
+    return Int128(exactly: value).map { FixedDecimal(mantissa: $0, scale: 0) }
+  }
+
+  @inline(__always) private func holdsFloats(_ cell: Int) -> Bool {
+    unsafe slots[cell].source == .stored && batch.types[cell]?.kind == .float
+  }
+
+  /// The batch's numbers times `10^places` as 64-bit integers, if all are present and plain.
+  func integers(_ cell: Int, places: Int) throws -> UnsafeMutableRawPointer? {
+    if holdsFloats(cell) { return nil }
+    return try unsafe batch.rows.narrowed(numbers(cell), places: places)
+  }
+
   @inline(never) private func irregular<Value>(_ cell: Int, _ read: () throws -> Value?) throws
     -> Value?
   {
@@ -235,7 +253,7 @@ internal import FoundationEssentials
 
   /// The number times `10^places`.
   @inline(__always) func scaled(_ cell: Int, places: Int) throws -> Int {
-    if let number = try fixed(cell),
+    if let number = try places == 0 ? whole(cell) : fixed(cell),
       let value = number.scale == places ? number.mantissa : number.mantissa(places: places),
       let narrow = Int(exactly: value)
     {
@@ -297,6 +315,8 @@ internal import FoundationEssentials
   func date(_ cell: Int) throws -> Date {
     let column = try unsafe slots[cell].dates ?? loadDates(cell)
     guard unsafe isValid(column) else {
+      try requireCell(cell)
+      if let infinite = Date(infinity: row.string(cell)) { return infinite }
       guard let date = try irregular(cell, { try row.date(cell) }) else {
         throw row.fault(cell, "is not a date")
       }
@@ -320,7 +340,9 @@ internal import FoundationEssentials
       try requireCell(cell)
       if !isComposite(cell) { return Duration(text: Array(row.string(cell).utf8)) }
     }
-    return try tree.decode(Duration.self, at: node(cell))
+    do { return try tree.decode(Duration.self, at: node(cell)) } catch let error as DecodingError {
+      throw nestedFault(cell, error)
+    }
   }
 
   // MARK: Any type
@@ -365,7 +387,7 @@ internal import FoundationEssentials
     let leaf = tree.types[type]
     switch leaf {
     case .signed, .unsigned:
-      let value = try fixed(cell)?.mantissa(places: 0).flatMap { leaf.integer($0, as: type) }
+      let value = try whole(cell)?.mantissa(places: 0).flatMap { leaf.integer($0, as: type) }
       return try checked(value, "an integer that fits its property")
     case .float: return try checked(Float(fitting: double(cell)), "a number that fits its property")
     case .duration: return try checked(duration(cell), "a duration")
@@ -379,15 +401,17 @@ internal import FoundationEssentials
         as DecodingError
       {
         if let cause = error.cellError { throw cause }
-        if hasNodes {
-          throw MapReduceError(.job, "in column \(row.names[cell].utf8.excerpt()), \(error.reason)")
-        }
+        if hasNodes { throw nestedFault(cell, error) }
         throw fault(cell, "is not a valid \(type)")
       }
     }
   }
 
   // MARK: Nested values
+
+  private func nestedFault(_ cell: Int, _ error: DecodingError) -> MapReduceError {
+    MapReduceError(.job, "in column \(row.names[cell].utf8.excerpt()), \(error.reason)")
+  }
 
   /// Called before each row.
   @inline(__always) func move(to number: Int) {

@@ -79,9 +79,7 @@ internal import CycladesState
     var entry = unsafe Entry(form: .indirect)
     defer { unsafe entries[position] = entry }
     let batch = cells.batch
-    if type == Int.self, let column = try? unsafe cells.numbers(cell),
-      let all = unsafe batch.rows.narrowed(column, places: 0)
-    {
+    if type == Int.self, let all = try? unsafe cells.integers(cell, places: 0) {
       unsafe entry = Entry(form: .integers, values: all)
     } else if type == Double.self, let column = try? unsafe cells.doubles(cell),
       unsafe column.validity == nil

@@ -34,9 +34,12 @@ public import CycladesState
     isJSON = row.layout.isJSON
     readsLines = isJSON && keyType == nil
     (self.names, self.keyType, self.memory) = (names, keyType, memory)
-    for cell in bound where cell >= 0 && row.layout.names.repeated.contains(row.names[cell]) {
-      row.warn(
-        "of several columns \(row.names[cell].utf8.excerpt()), the first is read", about: cell)
+    cells.tree.optionals = OptionalProperties(memory)
+    for (property, cell) in zip(properties, bound) where cell >= 0 {
+      let (name, all) = (row.names[cell], row.layout.names)
+      if all.repeated.contains(name) || all.isAmbiguous(property: property) {
+        row.warn("of several columns \(name.utf8.excerpt()), the first is read", about: cell)
+      }
     }
   }
 
@@ -123,8 +126,10 @@ public import CycladesState
   }
 
   @usableFromInline func naming(_ position: Int, _ error: any Error) -> any Error {
-    let name = properties[position]
-    return cells.isAbsent(bound[position]) ? noColumn(name) : Self.naming(name, error)
+    let (name, cell) = (properties[position], bound[position])
+    if cells.isAbsent(cell) { return noColumn(name) }
+    let isMissing = cells.isNil(cell, asText: true)
+    return Self.naming(isMissing ? name + ", which is not optional" : name, error)
   }
 
   static func naming(_ property: String, _ error: any Error) -> any Error {

@@ -30,7 +30,8 @@ extension ValueTree {
       if type == UInt128.self, kind == .digits {
         return try checked(UInt128(string(self[node].bytes)), "an integer")
       }
-      let number = fixed(node)?.mantissa(places: 0)
+      let isFloat = kind == .double || kind == .float
+      let number = isFloat ? Int128(exactly: self[node].double) : fixed(node)?.mantissa(places: 0)
       return try checked(number.flatMap { leaf.integer($0, as: type) }, "an integer that fits")
     case .string: return try checked(text(node), "text")
     case .double: return try checked(double(node), "a number")
@@ -59,6 +60,15 @@ extension ValueTree {
       codingPath: path(to: node),
       debugDescription: "\(excerpt(of: node))\(place(of: node)) is not \(wanted)")
     return self[node].kind == .null ? .valueNotFound(type, context) : .typeMismatch(type, context)
+  }
+
+  /// NaN is a missing value in the input, but not in the shuffle.
+  @inline(__always) fileprivate func isNil(_ node: Int32) -> Bool {
+    switch self[node].kind {
+    case .null: true
+    case .double, .float: self[node].double.isNaN && optionals != nil
+    default: false
+    }
   }
 
   /// An exact number.
@@ -100,8 +110,7 @@ extension ValueTree {
     switch self[node].kind {
     case .text: string(self[node].bytes)
     case .binary: String(validating: bytes(self[node].bytes).copied(), as: UTF8.self)
-    case .date:
-      date(node).flatMap { try? JSON.encode($0) }.map { String($0.dropFirst().dropLast()) }
+    case .date: String(excerpt(of: node).dropFirst().dropLast())
     default: nil
     }
   }
@@ -155,14 +164,14 @@ struct TreeDecoder: Decoder {
 }
 
 extension TreeDecoder: SingleValueDecodingContainer {
-  func decodeNil() -> Bool { tree[node].kind == .null }
+  func decodeNil() -> Bool { tree.isNil(node) }
 
   @inline(__always) func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
     try tree.decode(type, at: node)
   }
 }
 
-private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
+private struct Members<Key: CodingKey>: OptionalContainer {
   let record: RecordReference
 
   @inline(__always) private var tree: ValueTree { record.tree }
@@ -219,7 +228,7 @@ private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
   }
 
   func contains(_ key: Key) -> Bool { find(key) != nil }
-  func decodeNil(forKey key: Key) throws -> Bool { tree[try member(key)].kind == .null }
+  func decodeNil(forKey key: Key) throws -> Bool { try tree.isNil(member(key)) }
 
   @inline(__always) func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws
     -> Value
@@ -227,11 +236,14 @@ private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
     try record.withTree { try $0.decode(type, at: member(key)) }
   }
 
-  @inline(__always) func decodeIfPresent<Value: Decodable>(_ type: Value.Type, forKey key: Key)
-    throws -> Value?
+  @inline(__always) func optional<Value: Decodable>(_ type: Value.Type, _ key: Key) throws -> Value?
   {
-    guard let child = find(key), tree[child].kind != .null else { return nil }
-    return try tree.decode(type, at: child)
+    let child = find(key)
+    return try record.withTree { tree in
+      tree.optionals?.note(key.stringValue, isPresent: child != nil)
+      guard let child, !tree.isNil(child) else { return nil }
+      return try tree.decode(type, at: child)
+    }
   }
 
   func nestedContainer<Nested>(keyedBy type: Nested.Type, forKey key: Key) throws
@@ -279,7 +291,7 @@ private struct Elements: UnkeyedDecodingContainer {
   }
 
   mutating func decodeNil() throws -> Bool {
-    try (isAtEnd || tree[next].kind == .null) && take { _ in true }
+    try (isAtEnd || tree.isNil(next)) && take { _ in true }
   }
 
   @inline(__always) mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {

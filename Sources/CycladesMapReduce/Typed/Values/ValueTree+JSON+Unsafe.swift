@@ -80,7 +80,8 @@ extension ValueTree {
 // MARK: Writing
 
 extension ValueTree {
-  /// Writes what `JSON.encode` does for the value. With `printsDurations`, these are HH:MM:SS.
+  /// Writes what `JSON.encode` does for the value, but dates in the Gregorian calendar throughout. With
+  /// `printsDurations`, these are HH:MM:SS.
   func writeJSON(
     _ node: Int32, printsDurations: Bool = false, into output: inout some ByteSink & ~Copyable
   ) throws {
@@ -175,8 +176,8 @@ extension ValueTree {
   private static func write(_ date: Date, into output: inout some ByteSink & ~Copyable) throws {
     let time = (date.timeIntervalSince1970 * 1e6).rounded()
     let seconds = (time / 1e6).rounded(.down)
-    // Foundation's calendar is Julian before 1583.
-    guard (-1.2e10..<2.5e11).contains(seconds) else {
+    // Foundation's calendar is Julian before 1583, unlike that of the input. Only `distantPast` keeps its text.
+    guard (-62_167_219_200..<2.5e11).contains(seconds), date != .distantPast else {
       let text = Array(try JSON.encode(date).utf8)
       return output.append(text.rawSpan)
     }

@@ -177,7 +177,8 @@ extension ValueTree {
     default: throw unlike(node)
     }
     if let value, value.magnitude <= limit { return value }
-    let advice = type.kind == .decimal ? "; round it, or choose other decimalPlaces" : ""
+    let mayRound = type.kind == .decimal && fixed(node) != nil
+    let advice = mayRound ? "; round it, or choose other decimalPlaces" : ""
     throw MapReduceError(
       .output, "\(excerpt(of: node))\(place(of: node)) does not fit \(type)\(advice)")
   }

@@ -45,6 +45,8 @@ internal import FoundationEssentials
   let decoders = ContainerPool()
   /// The zone of times without an offset.
   var zone: Zone?
+  /// Set if the values are a job's input.
+  @safe @exclusivity(unchecked) var optionals: OptionalProperties?
   @exclusivity(unchecked) private var nodes = UnsafeMutableBufferPointer<Node>.allocate(
     capacity: 64)
   @safe @exclusivity(unchecked) private var nodeCount = 0
@@ -256,6 +258,12 @@ extension Date {
     }
     if rest < 0 { (seconds, rest) = (seconds - 1, rest + unit) }
     self.init(seconds: seconds, fraction: Double(rest) / Double(unit))
+  }
+
+  /// As DuckDB and PostgreSQL write it.
+  init?(infinity text: String) {
+    guard text == "infinity" || text == "-infinity" else { return nil }
+    self = text == "infinity" ? .distantFuture : .distantPast
   }
 
   init(seconds: Int, nanoseconds: Int) {
