@@ -163,7 +163,7 @@ test: $(if $(findstring --filter,$(ARGS)),built-all-tests,built-tests) ## Build 
 	@$(RUN_TESTS) $(ARGS)
 
 .PHONY: slow-tests
-slow-tests: built-all-tests ## Run the tests that CI adds to `make test`: Tests/Slow, without Tests/Runner/nightly.txt.
+slow-tests: built-all-tests ## Run Tests/Slow, without Tests/Runner/nightly.txt.
 	@$(RUN_TESTS) --module 'Slow|^Bank' --skip '$(NIGHTLY_TESTS)' $(ARGS)
 
 .PHONY: test-runner
