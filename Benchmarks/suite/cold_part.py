@@ -20,6 +20,8 @@ PART = "cold"
 SIZES = (400_000, 4_000_000)
 BUDGET_MIB, STATE_BYTES = 256, 1024
 UPDATES, READS, KEYS, ZIPF_SECONDS = 200_000, 30_000, 60_000, 5
+# One request stores all actors, which takes up to a quarter of an hour on an idle machine.
+PATIENCE_SECONDS = 3600
 
 INDEX, KEY_INDEX = ("bytes of memory for a cold actor", "bytes of memory for a cold idempotency key")
 DISK_READS, COLD_CALL = ("disk reads for a cold call", "CPU of a cold call, over an activation from memory")
@@ -46,10 +48,10 @@ class Cluster:
             words = (node, self.folder / str(node), *self._settings, *([backup] if backup else []))
             self.nodes[node] = Dialogue(self._cleanup, self._program, *words)
         for node in ids:
-            self.nodes[node].receive()
+            self.nodes[node].receive(PATIENCE_SECONDS)
             self.nodes[node].send("ready")
         for node in ids:
-            self.nodes[node].receive()
+            self.nodes[node].receive(PATIENCE_SECONDS)
 
     def kill(self, *ids: int) -> None:
         for node in map(self.nodes.pop, ids):
@@ -59,7 +61,7 @@ class Cluster:
 
     def ask(self, *words: object) -> dict[str, float]:
         self.nodes[1].send(*words)
-        answer: dict[str, float] = json.loads(self.nodes[1].receive())
+        answer: dict[str, float] = json.loads(self.nodes[1].receive(PATIENCE_SECONDS))
         return answer
 
     def total(self, measure: Callable[[int], float]) -> float:

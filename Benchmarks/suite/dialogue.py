@@ -32,10 +32,10 @@ class Dialogue:
         with contextlib.suppress(BrokenPipeError):
             self._process.stdin.write(f"{' '.join(map(str, words))}\n".encode())
 
-    def receive(self) -> str:
+    def receive(self, seconds: int = TIMEOUT_SECONDS) -> str:
         assert self._process.stdout
-        if not select.select([self._process.stdout], [], [], TIMEOUT_SECONDS)[0]:
-            raise Failure(f"{self._name} has not answered for {TIMEOUT_SECONDS} s")
+        if not select.select([self._process.stdout], [], [], seconds)[0]:
+            raise Failure(f"{self._name} has not answered for {seconds} s")
         line: str = self._process.stdout.readline().decode()
         if not line:
             raise Failure(f"{self._name} has exited with status {self._process.wait()}")
