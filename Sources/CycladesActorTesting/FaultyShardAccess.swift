@@ -4,23 +4,29 @@ import CycladesReplicated
 import CycladesReplication
 import CycladesTransport
 
-/// Refuses writes, as a shard without a quorum or with a full disk does, and delays the upgrade of
-/// shards, as a node of an earlier release does.
+/// Refuses writes, as a shard without a quorum or with a full disk does, delays them, as an overloaded
+/// node does, and delays the upgrade of shards, as a node of an earlier release does.
 final class FaultyShardAccess: ShardAccess {
   private let base: any ShardAccess<ActorShard>
   private let refusesWrite: (UInt32) -> Bool
+  private let writeDelay: () -> Duration?
   private let isUpgraded: () -> Bool
 
   init(
     _ base: any ShardAccess<ActorShard>, refusesWrite: @escaping (UInt32) -> Bool,
-    isUpgraded: @escaping () -> Bool
+    writeDelay: @escaping () -> Duration?, isUpgraded: @escaping () -> Bool
   ) {
     self.base = base
     self.refusesWrite = refusesWrite
+    self.writeDelay = writeDelay
     self.isUpgraded = isUpgraded
   }
 
   func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion) {
+    if let delay = writeDelay() {
+      reactor.schedule(after: delay) { [base] in base.write(command, to: shard, completion) }
+      return
+    }
     guard refusesWrite(shard) else { return base.write(command, to: shard, completion) }
     // Meanwhile the leader goes on.
     reactor.schedule(after: .milliseconds(reactor.random() % 20)) {

@@ -157,6 +157,11 @@ final class SimulatedNodes {
     let access = FaultyShardAccess(shards.access) { [weak self] shard in
       guard let self, injectsFaults, !isPlanned else { return false }
       return downShard == shard || Int.random(in: 0..<200, using: &random) == 0
+    } writeDelay: { [weak self] in
+      guard let self, injectsFaults, isPlanned, Int.random(in: 0..<4, using: &random) == 0 else {
+        return nil
+      }
+      return duration(0..<400)
     } isUpgraded: { [weak self] in
       self.map { $0.elapsed >= $0.upgradesAt } ?? true
     }

@@ -11,11 +11,14 @@ final class DrainSimulation: @unchecked Sendable {
   private var startedAt: [String: Duration] = [:]
   private var violation: Violation?
 
-  static func simulate(seed: UInt64, drainTimeout: Duration = .seconds(10)) throws {
+  static func simulate(seed: UInt64, drainTimeout: Duration = .seconds(10), bug: ActorBug? = nil)
+    throws
+  {
     let run = DrainSimulation()
     var options = ActorOptions()
     options.shards = 4
     options.drainTimeout = drainTimeout
+    options.plantedBug = bug
     options.dependencies[DrainSimulation.self] = run
     try ActorSimulation.run(
       [Errand.self], seed: seed, options: options, restoringFrom: nil,

@@ -77,6 +77,11 @@ package struct ActorCommand: Sendable {
     case stage([UInt8])
     /// Replaces a state with its own row, which ends the chain of its deltas.
     case rebase(name: [UInt8], row: [UInt8])
+
+    /// A claim that is refused unless the shard is still at `epoch`. It returns nothing.
+    static func conditionalClaim(after epoch: UInt64) -> Kind {
+      .batch(epoch: epoch, records: Reply.bytes(ActorCommand(.claim).append))
+    }
   }
 
   let kind: Kind

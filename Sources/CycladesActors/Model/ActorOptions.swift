@@ -136,4 +136,6 @@ package enum ActorBug: CaseIterable, Sendable {
   case deltaAppliedTwice
   /// An actor in a damaged run begins anew.
   case damageIsAbsence
+  /// The claim of a former leader ends its successor's epoch.
+  case lateClaim
 }

@@ -91,7 +91,8 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     case .claim:
       epoch += 1
       staged = nil
-      return SmallBytes(Reply.bytes { $0.append(littleEndian: epoch) })
+      // Replicas compare outputs, and release 0.4.0 has none for a batch.
+      if !isBatched { return SmallBytes(Reply.bytes { $0.append(littleEndian: epoch) }) }
     case .batch(let epoch, let records):
       guard epoch == self.epoch, isUpgraded else { throw Stale() }
       return try apply(records: records.rawSpan, context)

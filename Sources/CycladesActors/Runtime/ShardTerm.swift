@@ -93,15 +93,28 @@ final class ShardTerm {
   }
 
   private func claim(isPrepared: Bool) {
-    guard isPrepared, !isOver else { return end() }
-    runtime.propose(.claim, to: shard) { [self] output in
-      guard !isOver, let machine, let output,
-        machine.state.epoch == output.withBytes({ $0.littleEndianInteger(as: UInt64.self) })
-      else { return end() }
-      leader = ShardLeader(shard, machine, runtime)
-      for call in exchange(&early, with: []) {
-        runtime.router.receive(call.record.rawSpan, from: call.origin)
+    guard isPrepared, !isOver, let machine else { return end() }
+    guard machine.state.isUpgraded, runtime.bug != .lateClaim else {
+      return runtime.propose(.claim, to: shard) { [self] output in
+        begin(epoch: output?.withBytes { $0.littleEndianInteger(as: UInt64.self) })
       }
+    }
+    // A write may be forwarded to a later leader, whose running methods an unconditional claim would
+    // cancel.
+    let seen = machine.state.epoch
+    runtime.propose(.conditionalClaim(after: seen), to: shard) { [self] output in
+      // A new leader's replica may have been behind.
+      let isOutdated = output == nil && self.machine?.state.epoch ?? seen > seen
+      if isOutdated, runtime.access.term(of: shard) == number { return claim(isPrepared: true) }
+      begin(epoch: output == nil ? nil : seen + 1)
+    }
+  }
+
+  private func begin(epoch: UInt64?) {
+    guard !isOver, let machine, machine.state.epoch == epoch else { return end() }
+    leader = ShardLeader(shard, machine, runtime)
+    for call in exchange(&early, with: []) {
+      runtime.router.receive(call.record.rawSpan, from: call.origin)
     }
   }
 }

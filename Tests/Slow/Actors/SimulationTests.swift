@@ -304,6 +304,7 @@ private final class Bank: @unchecked Sendable {
 
 private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   if bug == .concurrentKeyRunsTwice { return try RepeatedSales.simulate(seed: seed, bug: bug) }
+  if bug == .lateClaim { return try DrainSimulation.simulate(seed: seed, bug: bug) }
   if bug == .keyHasOneName || bug == .restartIsRefused {
     return try RolloutSimulation.simulate(seed: seed, bug: bug)
   }
