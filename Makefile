@@ -73,7 +73,7 @@ RELEASES := f7f63ae c9e61bad 06f5d56c 35782ebf
 # These do not check durability, and on a disk they would mostly wait for fsync.
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
-CHECKS := actors allocations app-backups app-chart applications backup bugs chart clients compile-benchmarks compile-parquet \
+CHECKS := actors allocations app-backups app-chart applications backup bugs cart-page chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent deploys differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros network nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak swift-jobs tables \
@@ -191,7 +191,8 @@ long-tests: built-all-tests ## Run Tests/Runner/nightly.txt, the job coordinator
 	  --filter '$(NIGHTLY_TESTS)' --filter ShapeTests --filter MapReduceTests.CoordinatorTests --skip '$(APP_SEEDS)'
 	CYCLADES_IO=epoll python3 Tests/Runner/run.py $(TEST_EXECUTABLE) --filter ServerTests/ClusterTests $(ARGS)
 
-APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls|rollouts|drains|storage)|backupsUnderFaults|aMinorityStopsNothing|$\
+APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls|rollouts|drains|storage|watches|indexes|archives)|$\
+  backupsUnderFaults|aMinorityStopsNothing|$\
   NightlyTests/(changesAreHonest|nodesJoinAndLeaveUnderFaults|nodesFoundJoinAndHeal)
 
 .PHONY: simulate-apps
@@ -256,6 +257,11 @@ dependent: built-dependent ## Build and run examples in packages that depend on 
 	  python3 Tests/Examples/replicated_examples.py .build/dependent/programs $$example; \
 	done
 
+.PHONY: cart-page
+cart-page: built-dependent ## Follow a cart of Examples/CartServer in Chromium, while its nodes die.
+	@.ci/setup operating "$(TOOLS)/operating"
+	"$(TOOLS)/operating/bin/python3" Tests/Examples/cart_page.py .build/dependent/programs/CartServer
+
 .PHONY: built-dependent
 built-dependent: setup
 	GLIBC_TUNABLES=$(MALLOC) Tests/Examples/dependent.sh .build/dependent
@@ -285,8 +291,8 @@ network: tools build built-examples ## Run servers and actors on links that brea
 	"$(CYCLADES_PYTHON)" Tests/Network/network.py .build/release/cyclades $(EXAMPLES)/ActorWorker $(ARGS)
 
 .PHONY: app-backups
-app-backups: build built-examples ## Back up actors amid kills and restore them, also through S3; ARGS="--backups 3".
-	@.ci/setup moto "$(TOOLS)/moto"
+app-backups: build built-examples ## Back up and archive actors amid kills, and restore them, also through S3; ARGS="--backups 3".
+	@.ci/setup faketime moto "$(TOOLS)/moto"
 	"$(TOOLS)/moto/bin/python3" Tests/Actors/backups.py $(EXAMPLES)/ActorWorker .build/release/cyclades $(ARGS)
 
 .PHONY: vectors
@@ -638,7 +644,7 @@ built-nio: setup
 
 # The programs of each part of `make bench`. With ARGS="--only PART", only those are built.
 PARTS := latency:store-latency ring:bench-ring transport:bench-transport paxos:paxos-raw paxos:paxos-replica \
-  ladder:ladder propose:ladder actors:ladder state:large-state backup:actor-backup cold:cold-actors \
+  ladder:ladder propose:ladder actors:ladder state:large-state backup:actor-backup cold:cold-actors queries:cold-actors \
   client:store-client typed:table-jobs
 WANTED := $(if $(filter --only%,$(ARGS)),$(filter $(addsuffix :%,$(subst =, ,$(ARGS))),$(PARTS)),$(PARTS))
 PROGRAMS := $(sort $(foreach part,$(WANTED),$(lastword $(subst :, ,$(part)))))

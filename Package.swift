@@ -355,8 +355,9 @@ let package = Package(
     tests(
       "CycladesActors",
       [
-        "CycladesActorTesting", "CycladesPaxos", "CycladesReplication", "CycladesState",
-        "CycladesSupport", "CycladesTransport", logging, metrics, metricsTestKit, tracing,
+        "CycladesActorTesting", "CycladesOperations", "CycladesPaxos", "CycladesReplication",
+        "CycladesState", "CycladesSupport", "CycladesTransport", logging, metrics, metricsTestKit,
+        tracing,
         inMemoryTracing,
       ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),

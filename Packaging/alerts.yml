@@ -138,6 +138,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot repair {{ $value }} files of actors"
           description: Bring back another replica of their shards, or restore from a backup.
+      - alert: CycladesArchiveOld
+        expr: cyclades_actor_archive_age_seconds > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} ends {{ $value }} seconds ago"
+          description: Check that the archiver runs, and that its folder or bucket has room.
+      - alert: CycladesActorIndexStuck
+        expr: cyclades_actor_index_fills_stuck > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot fill a new index"
+          description: The status names an actor with a duplicate or unindexable value. Change or delete it.
       - alert: CycladesActorTypeUnknown
         expr: cyclades_actor_types_unknown > 0
         for: 5m

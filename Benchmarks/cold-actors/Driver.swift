@@ -33,13 +33,25 @@ distributed actor Customer: DurableActor {
   distributed func orders() -> Int { state.profile == profile ? state.orders : -1 }
 }
 
+func forEach(
+  below end: Int, callers: Int = 512, _ body: @escaping @Sendable (Int) async throws -> Void
+)
+  async throws
+{
+  try await withThrowingDiscardingTaskGroup { group in
+    for first in 0..<callers {
+      group.addTask {
+        for number in stride(from: first, to: end, by: callers) { try await body(number) }
+      }
+    }
+  }
+}
+
 /// The callers of one node, which know what each actor must hold.
 final class Driver: Sendable {
   private let cluster: ActorCluster
   /// By key, the acknowledged orders.
   private let orders = Mutex<[Int32]>([])
-
-  private static let bulkCallers = 512
 
   init(_ cluster: ActorCluster) { self.cluster = cluster }
 
@@ -86,20 +98,6 @@ final class Driver: Sendable {
 
   /// Visits every key once in `count` steps, in an order that no cache profits from.
   private func scattered(_ step: Int) -> Int { step * 1_000_003 % count }
-
-  private func forEach(below end: Int, _ body: @escaping @Sendable (Int) async throws -> Void)
-    async throws
-  {
-    try await withThrowingDiscardingTaskGroup { group in
-      for first in 0..<Self.bulkCallers {
-        group.addTask {
-          for number in stride(from: first, to: end, by: Self.bulkCallers) {
-            try await body(number)
-          }
-        }
-      }
-    }
-  }
 
   private func order(_ key: Int) async throws {
     _ = try await customer(key).order()
@@ -150,14 +148,16 @@ final class Driver: Sendable {
   }
 
   private func status() async throws -> [String: Double] {
-    guard let actors = try await cluster.status().actors, let storage = actors.storage else {
+    let status = try await cluster.status()
+    let ledCounts = status.nodes.map { node in status.shards.count { $0.leader == node.id } }
+    guard let actors = status.actors, let storage = actors.storage else {
       throw Failure("no shard has answered")
     }
     return [
       "actors": actors.countByType.values.reduce(0, +), "stored": actors.storedBytes,
       "buffer": storage.bufferBytes, "index": storage.indexBytes, "disk": storage.diskBytes,
       "runs": storage.runCount, "reads": storage.coldReads, "written": storage.writtenBytes,
-      "unchecked": actors.releaseCheck?.uncheckedShards ?? 0,
+      "unchecked": actors.releaseCheck?.uncheckedShards ?? 0, "fewestLed": ledCounts.min() ?? 0,
     ].mapValues(Double.init)
   }
 }

@@ -15,6 +15,7 @@ import backup_part
 import cold_part
 import ladder_part
 import library_parts
+import queries_part
 import report
 import scaling_part
 import store_parts
@@ -49,6 +50,7 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "state": (swift_parts.large_states, "Three replicas of 200-byte Codable records take a snapshot each, under writes."),
     "backup": (backup_part.measure, "Three nodes with 32 shards of actors are backed up, under writes from 16 tasks."),
     "cold": (cold_part.measure, "Actors of 1 KB on three nodes with a `memoryBytesMax` of 256 MiB; Zipf writes by 48 callers."),
+    "queries": (queries_part.measure, "Indexes, the archive and watches on three nodes with 32 shards; CPU time includes the callers."),
     "client": (library_parts.client, "800 commands in flight to one node: 800 tasks, or 50 pipelines of 16."),
     "mapreduce": (
         library_parts.mapreduce,
@@ -57,6 +59,7 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "tables": (tables_part.measure, "Sixteen jobs on 3 million rows, from file to file with two threads; equal results."),
     "typed": (swift_jobs_part.measure, "Jobs in Swift beside the built-in ones, DuckDB and Polars, with two threads."),
 }
+JUDGED = (store_parts, scaling_part, swift_parts, swift_jobs_part, ladder_part, tables_part, backup_part, cold_part, queries_part)
 # Earlier names of parts.
 ALIASES = {"propose": "ladder", "actors": "ladder", "parquet": "tables"}
 # The parts that print a table for the manual.
@@ -162,8 +165,7 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            judged = (store_parts, scaling_part, swift_parts, swift_jobs_part, ladder_part, tables_part, backup_part, cold_part)
-            run.targets = [one for part in judged for one in part.targets(run.figures)]
+            run.targets = [one for part in JUDGED for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())
         note(f"measured in {time.monotonic() - started:.0f} s")

@@ -42,11 +42,12 @@ class Cluster:
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(dir=setup.scratch)))
         self.nodes: dict[int, Dialogue] = {}
         self.peak_bytes = 0
+        self.environment = dict(os.environ)
 
     def start(self, *ids: int, backup: Path | None = None) -> None:
         for node in ids:
             words = (node, self.folder / str(node), *self._settings, *([backup] if backup else []))
-            self.nodes[node] = Dialogue(self._cleanup, self._program, *words)
+            self.nodes[node] = Dialogue(self._cleanup, self._program, *words, env=self.environment)
         for node in ids:
             self.nodes[node].receive(PATIENCE_SECONDS)
             self.nodes[node].send("ready")

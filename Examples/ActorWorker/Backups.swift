@@ -4,8 +4,9 @@ import Foundation
 /// If all accounts were called at once, the last calls could outwait `callTimeout` in a debug build.
 private let callerCount = 256
 
-/// A node for Tests/Actors/backups.py. Its environment has FOUNDERS and SHARDS, and may have RESTORE
-/// and CERTIFICATES. It answers `open`, `load`, `backup FOLDER` and `audit`.
+/// A node for Tests/Actors/backups.py. Its environment has FOUNDERS and SHARDS, and may have RESTORE,
+/// MEMORY and CERTIFICATES. It answers `open`, `load`, `backup FOLDER`, `make ARCHIVE SECONDS FOLDER`,
+/// `archive FOLDER` and `audit`.
 func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
   let environment = ProcessInfo.processInfo.environment
   let founders = Int(environment["FOUNDERS"]!)!
@@ -20,6 +21,7 @@ func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
   }
   var options = ActorOptions()
   options.shards = Int(environment["SHARDS"]!)!
+  options.memoryBytesMax = environment["MEMORY"].flatMap { Int($0) }
   let cluster = try await ActorCluster.start(
     configuration, actors: [Account.self], options: options, restoringFrom: environment["RESTORE"])
   while let words = await nextLine()?.split(separator: " ", maxSplits: 1) {
@@ -28,6 +30,11 @@ func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
       case "open": try await open(Int(words[1])!, in: cluster)
       case "load": for _ in 0..<8 { Task { await moveMoney(cluster) } }
       case "backup": try await cluster.backUp(to: String(words[1]))
+      case "archive": try await cluster.archive(to: String(words[1]))
+      case "make":
+        let parts = words[1].split(separator: " ").map(String.init)
+        try await ActorCluster.makeBackup(
+          from: parts[0], at: Double(parts[1]).map(Date.init(timeIntervalSince1970:)), to: parts[2])
       default: try await audit(cluster, callerCount: callerCount)
       }
       report("answer done")

@@ -133,6 +133,11 @@ public final class ActorSimulation: @unchecked Sendable {
     nodes.upgradedClusters.contains { $0 === cluster }
   }
 
+  /// Whether a node never leaves.
+  package func isFounder(_ cluster: ActorCluster) -> Bool {
+    SimulatedNodes.founders.contains(cluster.node)
+  }
+
   /// Whether a node has been a member, and free of faults, since a time.
   package func isHealthy(_ cluster: ActorCluster, since time: Duration) -> Bool {
     SimulatedNodes.founders.contains(cluster.node)
@@ -149,10 +154,35 @@ public final class ActorSimulation: @unchecked Sendable {
     try await coordinator.backUp(to: folder)
   }
 
+  /// Archives through a random node, until that stops or the task is cancelled. Times are virtual.
+  package func archive(to folder: String, keeping retention: Duration) async throws {
+    let cluster = nodes.clusters.filter(isFounder).randomElement(using: &random)!
+    let coordinator = nodes.coordinator(at: cluster.node, VirtualRuntime(simulation: self))
+    try await cluster.archiver(
+      coordinator, store: ArchiveFolder(path: folder), retention: retention
+    )
+    .run { _ in }
+  }
+
+  /// Makes a backup of each mark of an archive in turn.
+  package static func forEachMark(
+    of archive: String, in folder: String, _ body: (_ milliseconds: UInt64) throws -> Void
+  ) throws {
+    let store = try ArchiveFolder(path: archive)
+    let reader = try ArchiveReader(store)
+    _ = try reader.check()
+    let times = try ArchiveListing(store).chains.flatMap { $0.segments.map(\.markedAt) }
+    for time in Set(times).subtracting([0]).sorted() {
+      try body(reader.makeBackup(at: time, in: folder, replay: ShardReplay.init))
+      try Files.removeTree(folder)
+    }
+  }
+
   private struct VirtualRuntime: BackupRuntime {
     let simulation: ActorSimulation
 
     var now: Duration { simulation.now }
+    var wallClockMilliseconds: UInt64 { simulation.now.logMilliseconds + 1 }
     func randomID() -> UInt64 { simulation.random.next() }
 
     /// It often oversleeps, so that the holds of other shards expire.

@@ -10,6 +10,13 @@ import Logging
 final class SimulatedNodes {
   private typealias Node = (shards: SimulatedShardNode<ActorShard>, cluster: ActorCluster)
 
+  /// A cluster may outlive its simulation.
+  private final class Weak {
+    weak var nodes: SimulatedNodes?
+
+    init(_ nodes: SimulatedNodes) { self.nodes = nodes }
+  }
+
   let executor = SteppedExecutor()
   var injectsFaults = true
   /// Until then the shards stay in format 1.
@@ -166,7 +173,8 @@ final class SimulatedNodes {
       self.map { $0.elapsed >= $0.upgradesAt } ?? true
     }
     let cluster = ActorCluster(
-      simulating: access, types, options, executor: executor, logger: logger)
+      simulating: access, types, options, executor: executor, logger: logger
+    ) { [owner = Confined(Weak(self))] in await owner.value.nodes?.sleep(for: $0) }
     nodes[id] = (shards, cluster)
     // A repair would otherwise hide it.
     for shard in 0..<UInt32(options.shards)

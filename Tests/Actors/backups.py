@@ -1,4 +1,4 @@
-"""Backups of actors in real processes: amid transfers, kills and a join, and through the command."""
+"""Backups and archives of actors in real processes: amid transfers, kills and a join, and through the command."""
 
 import argparse
 import json
@@ -13,6 +13,7 @@ import time
 import unittest
 import urllib.request
 from collections import Counter
+from datetime import UTC, datetime
 from pathlib import Path
 
 from harness import Processes, free_port, wait_for
@@ -23,8 +24,10 @@ FIXTURES = Path(__file__).parent / "../Fixtures/Backups"
 class Bank(Processes):
     """A cluster of `ActorWorker backups`."""
 
-    def __init__(self, founders, shards, **environment):
+    def __init__(self, founders, shards, skews=None, **environment):
+        """`skews` has the seconds by which the wall clocks of some nodes are ahead."""
         super().__init__()
+        self.skews = skews or {}
         self.environment = os.environ | {"FOUNDERS": str(founders), "SHARDS": str(shards)} | environment
         self.ports = [free_port() for _ in range(founders + 1)]
         self.connect = ("--app=bank", "--connect=" + ",".join(f"127.0.0.1:{port}" for port in self.ports[:founders]))
@@ -34,7 +37,16 @@ class Bank(Processes):
 
     def boot(self, node):
         words = (options.worker, "backups", node, self.folder / str(node), ",".join(map(str, self.ports)))
-        self.nodes[node] = self.start(*words, stdin=subprocess.PIPE, env=self.environment, bufsize=0)
+        environment = self.environment
+        if node in self.skews:
+            (library,) = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
+            environment = environment | {
+                "LD_PRELOAD": str(library),
+                "FAKETIME": f"{self.skews[node]:+}",
+                "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+                "FAKETIME_FORCE_MONOTONIC_FIX": "0",
+            }
+        self.nodes[node] = self.start(*words, stdin=subprocess.PIPE, env=environment, bufsize=0)
 
     def restart(self, node):
         self.nodes[node].kill()
@@ -60,6 +72,12 @@ class Bank(Processes):
 
     def acknowledged(self):
         return {line.split()[0] for line in self.lines("write", self.folder.glob("*.log"))}
+
+    def transfer_times(self):
+        """By ID, when each acknowledged transfer began and ended, on this process' wall clock."""
+        offset = time.time() - time.monotonic()
+        writes = (line.split() for line in self.lines("write", self.folder.glob("*.log")))
+        return {words[0]: [offset + int(word) / 1e9 for word in words[3:]] for words in writes}
 
     def audit(self):
         """Checks the total once all messages and timers have run, and returns the transfers."""
@@ -136,14 +154,115 @@ class BackupTest(unittest.TestCase):
             self.assertEqual(sent, {item for row in rows(export / "Account.jsonl") for item in row["state"]["sent"]})
             print(f"backup {number + 1} is exact on {nodes} nodes with {shards} shards: {counts}", flush=True)
 
-    def test_s3_and_export(self):
+    def follow(self, bank, output):
+        process = self.processes.start(options.cyclades, "backup", *bank.connect, "--follow", "--json", "--output", output, env=self.environment)
+        self.await_mark(process)
+        return process
+
+    def await_mark(self, archiver):
+        """Until the archive has all that was done before."""
+        now = time.time()
+
+        def is_past():
+            self.assertIsNone(archiver.poll(), archiver.log.read_text()[-2000:])
+            events = [json.loads(line) for line in archiver.log.read_text().split("\n")[:-1]]
+            return any(datetime.fromisoformat(event["time"]).timestamp() > now + 1 for event in events if "time" in event)
+
+        wait_for(is_past, "a mark")
+
+    def restorable(self, archive):
+        lines = self.command("restore", "--check", "--input", archive).splitlines()[1:]
+        return [[datetime.fromisoformat(text).timestamp() for text in line.split(" to ")] for line in lines]
+
+    def restore_time(self, maker, archive, moment, shards=3):
+        """Returns the transfers of a cluster that is restored to that time, whose total is exact."""
+        path = self.folder / f"at-{moment}"
+        maker.do(1, f"make {archive} {moment} {path}")
+        with Bank(1, shards, RESTORE=str(path)) as copy:
+            return copy.audit()
+
+    def test_archive_faults(self):
+        bank = self.bank(3, options.accounts // 10, skews={2: 0.4, 3: -0.4}, MEMORY=str(512 << 10))
+        archive = self.folder / "archive"
+        archiver = self.follow(bank, archive)
+        self.command("backup", *bank.connect, "--follow", "--output", self.folder / "second", failing="another archiver")
+        for node in bank.nodes:
+            bank.do(node, "load")
+        for victim in (1, 2, None, 3):
+            time.sleep(4)
+            if victim:
+                bank.restart(victim)
+            else:
+                bank.boot(4)
+            bank.do(victim or 4, "load")
+            self.await_mark(archiver)
+        time.sleep(8)
+        self.assertNotIn('"gap"', archiver.log.read_text())
+        lost_at = time.time()
+        for process in (archiver, *bank.nodes.values()):
+            process.kill()
+        times = bank.transfer_times()
+        bank.close()
+
+        ranges, maker = self.restorable(archive), self.bank(1, 1)
+        moments = [random.uniform(*random.choices(ranges, [b - a for a, b in ranges])[0]) for _ in range(options.backups)]
+        for number, moment in enumerate([*sorted(moments), "latest"]):
+            sent = self.restore_time(maker, archive, moment, shards=[3, 13, 1][number % 3])
+            end = lost_at if moment == "latest" else moment
+            missing = max((end - ended for name, (_, ended) in times.items() if name not in sent), default=0)
+            self.assertLessEqual(missing, 5)
+            self.assertEqual([name for name in sent if times.get(name, [0])[0] > end], [])
+            print(f"time {number + 1} is exact with {len(sent)} transfers, and lacks {max(0, missing):.1f} s", flush=True)
+        self.assertIn("before", maker.ask(1, f"make {archive} {ranges[0][0] - 1} {self.folder}/none"))
+
+    def test_archive_on_s3(self):
+        self.start_s3()
+        bank = self.bank(1, 100)
+        archiver = self.follow(bank, "s3://data/archive")
+        sent = bank.audit()
+        self.await_mark(archiver)
+        moment = time.time()
+        bank.do(1, "load")
+        self.await_mark(archiver)
+        archiver.terminate()
+        self.assertEqual(archiver.wait(), 0)
+        # It has given up its lease.
+        self.follow(bank, "s3://data/archive").kill()
+        self.assertGreater(self.restorable("s3://data/archive")[-1][1], moment)
+        copy = ("restore", "--input=s3://data/archive", "--output", self.folder / "copy", "--at")
+        self.command(*copy, "2020-01-01T00:00:00+02:00", failing="2019-12-31T22:00:00.000Z is before")
+        self.command(*copy, "yesterday", failing="is not a time")
+        self.command(*copy, datetime.fromtimestamp(moment - 0.01, UTC).isoformat(timespec="milliseconds"))
+        self.assertEqual(self.restore_time(bank, self.folder / "copy", "latest"), sent)
+
+    def test_archive_expires_and_holds_up_no_write(self):
+        bank, archive = self.bank(1, 100), self.folder / "archive"
+        words = (options.cyclades, "backup", *bank.connect, "--follow", "--json", "--output", archive)
+        archiver = self.processes.start(*words, "--keep-days=0.0001")
+        self.await_mark(archiver)
+        (first,) = archive.glob("chain-*")
+        bank.do(1, "load")
+        wait_for(lambda: not first.exists(), "the first chain to expire")
+        archiver.send_signal(signal.SIGSTOP)
+        stopped_at, count = time.time(), len(bank.acknowledged())
+        self.assertLess(self.restorable(archive)[0][0], stopped_at - 0.0001 * 86400)
+        time.sleep(8)
+        self.assertGreater(len(bank.acknowledged()), count + 100)
+        archiver.send_signal(signal.SIGCONT)
+        self.await_mark(archiver)
+        self.assertIn("is in a gap", bank.ask(1, f"make {archive} {stopped_at + 6} {self.folder}/none"))
+
+    def start_s3(self):
         port = free_port()
         self.processes.start(sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", port)
         url = f"http://127.0.0.1:{port}"
         self.environment |= {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": url}
-        bank = self.bank(1, 100)
         creation = urllib.request.Request(url + "/data", method="PUT")
         wait_for(lambda: urllib.request.urlopen(creation), "moto", ignoring=OSError).close()
+
+    def test_s3_and_export(self):
+        self.start_s3()
+        bank = self.bank(1, 100)
         sent = bank.audit()
         report = json.loads(self.command("backup", *bank.connect, "--output=s3://data/bank", "--json"))
         self.assertEqual((report["cluster"], report["shards"]), ("bank", 8))
@@ -213,6 +332,8 @@ class BackupTest(unittest.TestCase):
         self.assertIn("the disk is full", bank.ask(1, f"backup {disk}"))
         self.command("backup", *bank.connect, "--output", disk, failing="the disk is full")
         bank.do(1, f"backup {self.folder}/backup")
+        self.assertIn("the disk is full", bank.ask(1, f"archive {disk}/archive"))
+        shutil.rmtree(disk / "archive")
         self.command("export", "--input", self.folder / "backup", "--output", disk, failing="the disk is full")
         self.assertEqual(os.listdir(disk), [])
         environment = bank.environment | {"RESTORE": f"{self.folder}/backup"}

@@ -12,9 +12,11 @@ extension LoopbackNodes {
     return clusters
   }
 
-  func connect(tls: TLS? = nil) async throws -> ActorCluster {
+  func connect(tls: TLS? = nil, _ actors: [any DurableActor.Type] = [Till.self]) async throws
+    -> ActorCluster
+  {
     try await .connect(
-      cluster: "test", to: ports.prefix(3).map { "127.0.0.1:\($0)" }, actors: [Till.self],
+      cluster: "test", to: ports.prefix(3).map { "127.0.0.1:\($0)" }, actors: actors,
       options: options, tls: tls)
   }
 }

@@ -120,7 +120,7 @@ def fetch(port, method, path, body=None, headers=()):
     request = urllib.request.Request(f"http://127.0.0.1:{port}/{path}", data, dict(headers), method=method)
     try:
         with opener.open(request, timeout=TIMEOUT) as response:
-            return json.load(response)
+            return json.load(response) if response.status != 204 else "HTTP 204"
     except urllib.error.HTTPError as error:
         return f"HTTP {error.code}"
     except OSError:
@@ -168,6 +168,13 @@ def cart_server(program):
         expect(call(2, "POST", "alice/caf%C3%A9"), {"tea": 1, "café": 1})
         expect(call(3, "DELETE", "alice/milk"), "HTTP 404")
         expect(call(3, "GET", "x" * 1025), "HTTP 400")
+        expect(call(1, "POST", "bob/tea"), {"tea": 1})
+        expect(fetch(17411, "PUT", "emails/Al@example.com/alice"), "HTTP 204")
+        expect(fetch(17412, "PUT", "emails/al@example.com/bob"), "HTTP 409")
+        expect(fetch(17413, "GET", "emails/AL@example.com"), {"user": "alice"})
+        expect(fetch(17413, "GET", "emails/nobody@example.com"), "HTTP 404")
+        expect(fetch(17412, "GET", "largest"), {"carts": [{"user": "alice", "size": 2}, {"user": "bob", "size": 1}]})
+        expect(fetch(17412, "GET", "largest?after=nonsense"), "HTTP 400")
         processes[1].kill()
         expect(call(3, "DELETE", "alice/tea"), {"café": 1})
         processes[2].send_signal(signal.SIGTERM)

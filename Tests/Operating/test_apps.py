@@ -66,7 +66,7 @@ class AppTest(test_page.BrowserTest):
 
         self.run_program("promtool", "check", "metrics", input=one.text("/metrics"))
         alerted = set(re.findall(r"cyclades_(actor\w+)", (ROOT / "Packaging/alerts.yml").read_text()))
-        self.assertEqual((len(alerted), alerted - one.metrics().keys()), (5, set()))
+        self.assertEqual((len(alerted), alerted - one.metrics().keys()), (7, {"actor_archive_age_seconds"}))
         totals = {"actor_messages_waiting": 7, "actor_messages_set_aside": 1, "app_ready": 3}
         totals[f"actors_by_type{{type={json.dumps(TYPE)}}}"] = 1
         wait_for(lambda: {name: sum(node.metrics()[name] for node in nodes) for name in totals} == totals)

@@ -15,7 +15,30 @@ func routes(_ cluster: ActorCluster) -> Router<BasicRequestContext> {
   router.delete("carts/:user/:item") { _, context in
     try await cluster.actor(Cart.self, context.text("user")).remove(context.text("item"))
   }
+  router.put("emails/:email/:user") { _, context in
+    try await cluster.actor(Cart.self, context.text("user")).setEmail(context.text("email"))
+    return HTTPResponse.Status.noContent
+  }
+  router.get("emails/:email") { _, context in
+    let owners = try cluster.keys(where: Cart.email, is: context.text("email").lowercased())
+    for try await user in owners { return ["user": user] }
+    throw HTTPError(.notFound, message: "no cart has this email")
+  }
+  router.get("largest") { request, _ in
+    let page = try await cluster.keys(where: Cart.size, in: 1..., descending: true)
+      .page(limit: 10, after: request.uri.queryParameters.get("after"))
+    return Largest(carts: page.entries.map { .init(user: $0.key, size: $0.value) }, next: page.next)
+  }
+  addPage(to: router, cluster)
   return router
+}
+
+struct Largest: ResponseEncodable {
+  struct Entry: Encodable { var user: String, size: Int }
+
+  var carts: [Entry]
+  /// For `?after=`.
+  var next: String?
 }
 
 /// For scaling down. These routes have no login, so they listen on loopback only.
@@ -57,8 +80,10 @@ struct ActorOutcomes: RouterMiddleware {
   ) async throws -> Response {
     do { return try await next(request, context) } catch let error as NotInCart {
       throw HTTPError(.notFound, message: "the cart has no \(error.item)")
-    } catch let error as ActorError where error.code == .tooLarge {
+    } catch let error as ActorError where error.code == .tooLarge || error.code == .misuse {
       throw HTTPError(.badRequest, message: "\(error)")
+    } catch let error as ActorError where error.code == .duplicateValue {
+      throw HTTPError(.conflict, message: "another cart has this email")
     } catch let error as ActorError {
       throw HTTPError(
         error.outcome == .notDone ? .serviceUnavailable : .gatewayTimeout, message: "\(error)")
@@ -71,7 +96,7 @@ struct ActorOutcomes: RouterMiddleware {
 
 extension BasicRequestContext {
   /// A parameter of the path, without its percent-encoding.
-  fileprivate func text(_ name: String) throws -> String {
+  func text(_ name: String) throws -> String {
     if let text = try parameters.require(name).removingPercentEncoding { return text }
     throw HTTPError(.badRequest, message: "the \(name) is not percent-encoded UTF-8")
   }

@@ -7,6 +7,9 @@ import ServiceLifecycle
 // with the arguments 1, 2 and 3 instead. Each serves all carts:
 //   curl -X POST localhost:17411/carts/alice/tea
 //   curl localhost:17412/carts/alice
+//   curl -X PUT localhost:17413/emails/alice@example.com/alice
+//   curl localhost:17411/largest
+// http://localhost:17412/page?user=alice follows that cart.
 var environment = ProcessInfo.processInfo.environment
 if let number = CommandLine.arguments.last.flatMap({ UInt8($0) }) {
   let local = [

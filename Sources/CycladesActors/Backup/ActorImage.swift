@@ -9,9 +9,11 @@ struct ActorImage: Sendable {
   /// With their deadlines in place of delays.
   private let timers: [TurnEffects.Timer]
   private let appVersion: SmallBytes
+  /// The indexes of the caller's release, and the entries of the state.
+  var indexed: (ids: [IndexID], entries: IndexEntries) = ([], IndexEntries())
 
   /// Its arguments are the app version, a part of a `StateUpload` or no bytes, and with the last
-  /// part the timers.
+  /// part the timers. For a type with indexes, their IDs and the entries follow.
   static let method = "restore from a backup"
 
   /// `nil` if the backup does not have the actor. It reads the file of one shard.
@@ -47,11 +49,18 @@ struct ActorImage: Sendable {
     }
     let lists = Reply.bytes(TurnEffects(timers: timers).appendLists)
     all[all.count - 1].arguments.append(SmallBytes(lists))
+    guard !indexed.ids.isEmpty else { return all }
+    all[all.count - 1].arguments.append(Self.encode(indexed.ids))
+    all[all.count - 1].arguments.append(indexed.entries.bytes)
     return all
   }
 
+  private static func encode(_ ids: [IndexID]) -> SmallBytes {
+    SmallBytes(Reply.bytes { for id in ids { $0.append(littleEndian: id.rawValue) } })
+  }
+
   /// Runs one of the calls, in turn with the actor's others.
-  static func perform(_ run: MethodRun) {
+  static func perform(_ run: MethodRun, indexes: [IndexID]) {
     guard run.rules.allowsDeltas else {
       return run.result = .failure(
         .unknownMethod, "a node of the cluster may still run Cyclades 0.3.0; upgrade all nodes")
@@ -71,6 +80,13 @@ struct ActorImage: Sendable {
     guard part.count + effects.byteCount <= run.rules.commitBytesMax else {
       return run.result = .failure(
         .tooLarge, "its timers or one of its values exceed `commandBytesMax`; raise that")
+    }
+    if effects.deletes, run.rules.maintainsIndexes, !indexes.isEmpty {
+      guard arguments.next()?.elementsEqual(encode(indexes)) == true else {
+        return run.result = .failure(
+          .coding, "its leader's release has other indexes; restore it with that release")
+      }
+      run.newIndexEntries = IndexEntries(bytes: arguments.next() ?? .empty)
     }
     if effects.deletes { run.instance = nil }
     run.state = part.count == 0 ? nil : StateChange(bytes: part)

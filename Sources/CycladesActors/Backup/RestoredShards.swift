@@ -100,7 +100,7 @@ extension AppRestore {
         in: folder, options, appVersion: cut.appVersion, time: cut.time)
       var found = Set<String>()
       try backup.readActors(progress: progress) { (type, key, state: StoredState) in
-        found.insert(type)
+        if type != UniqueClaim.typeName { found.insert(type) }
         try shards.add(state, of: ActorAddress(type: type, key: key))
       } record: {
         try shards.add($0)

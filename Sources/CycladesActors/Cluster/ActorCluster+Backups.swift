@@ -75,7 +75,7 @@ extension ActorCluster {
   {
     // The leader compares it with the version in force.
     let version = client == nil ? options.appVersion : .max
-    let image = try await SystemBackupRuntime().offload {
+    var image = try await SystemBackupRuntime().offload {
       let backup = try AppBackup(path: path)
       try backup.check(isOfActors: true, appVersion: version)
       guard let image = try ActorImage(actor, in: backup) else {
@@ -84,13 +84,19 @@ extension ActorCluster {
       return image
     }
     let offline = types.offline(options)
+    let shared = ActorInstance<Actor>.Shared()
+    image.indexed.ids = shared.indexes.indexes.map(\.id)
     if let state = image.state, types[Actor.self] != nil {
-      do { try await ActorInstance<Actor>.Shared().check(state, of: actor, in: offline) } catch {
+      do {
+        let decoded = try await shared.check(state, of: actor, in: offline)
+        image.indexed.entries = shared.indexes.values(of: decoded)
+      } catch {
         throw ReplicationError(
           .incompatibleVersion,
           "its state in \(path) does not decode as \(Actor.State.self): \(error)")
       }
     }
+    try shared.indexes.check(image.indexed.entries, of: actor)
     for timer in image.timerInvocations where options.checksTimers {
       guard let problem = await types[Actor.self]?.problem(with: timer, in: offline) else {
         continue

@@ -111,13 +111,16 @@ extension ActorCluster {
       return try CallResult.cycle(request.callers[first...] + [actor]).get(actor)
     }
     let shard = actor.key.shard(among: options.shards)
-    let key = IdempotencyScope.current == nil ? nil : nextKey(for: request)
+    let isReadOnly = turn?.isReadOnly == true || WatchScope.isCurrent
+    let key = isReadOnly || IdempotencyScope.current == nil ? nil : nextKey(for: request)
     return try await ActorTracing.call(request) { request in
       do {
+        if isReadOnly { return try await submit(request.readOnly, to: shard) }
         if key == nil { return try await submit(request, to: shard) }
         return try await submit(request, key: key, to: shard)
       } catch let error as ActorError where error.isOfMissingMethod {
-        return try await submitUnderEarlierNames(request, key: key, to: shard, after: error)
+        return try await submitUnderEarlierNames(
+          request, key: key, isReadOnly: isReadOnly, to: shard, after: error)
       }
     }
   }
@@ -125,12 +128,13 @@ extension ActorCluster {
   /// For a leader of an earlier release. Calls begin with the current name, so that the next release may
   /// drop the earlier ones.
   private nonisolated(nonsending) func submitUnderEarlierNames(
-    _ request: Request, key: CallKey?, to shard: Int, after refusal: ActorError
+    _ request: Request, key: CallKey?, isReadOnly: Bool, to shard: Int, after refusal: ActorError
   ) async throws -> SmallBytes {
     for name in types[request.actor.type]?.earlierNames[request.invocation.method] ?? [] {
       guard let invocation = request.invocation.renamed(to: name) else { continue }
       var earlier = request
       earlier.invocation = invocation
+      if isReadOnly { earlier = earlier.readOnly }
       do { return try await submit(earlier, key: key, to: shard) } catch let error as ActorError
         where error.isOfMissingMethod
       {}

@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesReplicated
 import CycladesReplication
 public import CycladesState
@@ -83,8 +84,13 @@ extension ActorCluster {
   {
     let actor = request.actor
     if actor.isShard {
-      guard shard < options.shards, request.invocation.method != Delivery.method else {
+      guard shard < options.shards,
+        ![Delivery.method, ArchiveRenewal.method].contains(request.invocation.method)
+      else {
         return .failure(.misuse, "a client cannot make this request of shard \(shard)")
+      }
+      if request.invocation.method == WatchRequest.method {
+        return await runtime(of: shard).ask(request, of: UInt32(shard))
       }
       return try await result(of: identity.wrapping(request), at: shard)
     }

@@ -42,6 +42,8 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   let releaseCheck: ReleaseCheck?
   /// Replaces the wall clock.
   let clock: (@Sendable () -> Date)?
+  let tasks: TaskEnvironment
+  let watches = WatchHub()
   /// `memoryBytesMax`, or its default.
   let memoryBudget: Int
   private let memory: MemoryLimit?
@@ -53,8 +55,9 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     node: NodeID, _ types: ActorTypes, _ options: ActorOptions, _ runtimes: [RuntimeHandle],
     _ backend: Backend, executor: any TaskExecutor = MethodExecutor.shared,
     client: ActorClient? = nil, releaseCheck: ReleaseCheck? = nil,
-    clock: (@Sendable () -> Date)? = nil
+    clock: (@Sendable () -> Date)? = nil, tasks: TaskEnvironment = .system
   ) {
+    self.tasks = tasks
     self.releaseCheck = releaseCheck
     self.clock = clock
     self.client = client
@@ -81,6 +84,9 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
         for type in types.all where !type.earlierNames.isEmpty {
           $0.renames[type.name] = type.renames
         }
+        for type in types.all where !type.indexes.isEmpty {
+          $0.indexes[ExactString(type.name)] = type.indexes
+        }
         $0.memory = self.memory
         $0.budget = StorageBudget(
           options, nodeBytes: self.memoryBudget, reactorCount: runtimes.count, alarms: self.alarms,
@@ -93,15 +99,18 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   /// For a simulation, which runs methods on its `executor` and calls `abandon` after a crash.
   package convenience init(
     simulating access: any ShardAccess<ActorShard>, _ types: ActorTypes, _ options: ActorOptions,
-    executor: any TaskExecutor, logger: Logger
+    executor: any TaskExecutor, logger: Logger, sleep: @escaping @Sendable (Duration) async -> Void
   ) {
     let runtime = ActorRuntime(access, options, commandBytesMax: 16 << 20, logger: logger)
     let (runtimes, reactor) = ([RuntimeHandle(runtime)], Confined(access.reactor))
     self.init(
       node: access.node, types, options, runtimes, Backend(), executor: executor,
       releaseCheck: ReleaseCheck(types, options, runtimes, logger: logger),
-      clock: { Date(timeIntervalSince1970: Double(reactor.value.wallClockMilliseconds) / 1000) })
+      clock: { Date(timeIntervalSince1970: Double(reactor.value.wallClockMilliseconds) / 1000) },
+      tasks: TaskEnvironment(executor: executor, sleep: sleep))
   }
+
+  func runtime(of shard: Int) -> RuntimeHandle { runtimes[shard % runtimes.count] }
 
   package func abandon() { for runtime in runtimes { runtime.abandon() } }
 
@@ -157,6 +166,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     sharded.services.register(.actors) { request throws(ReplicationError) in
       try await cluster.answer(client: request)
     }
+    cluster.serveArchivers(sharded.services)
     if isNew {
       await configuration.awaitAddition { _ in try await sharded.addItself(configuration) }
     }
@@ -168,36 +178,6 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
       throw error
     }
     return cluster
-  }
-
-  private nonisolated(nonsending) func perform(_ run: MethodRun) async {
-    if let damage = run.damage { return run.result = damage.result(.notDone) }
-    let type = run.kind.map { types.all[$0.index] }
-    guard let type, let method = type.method(for: run.work) else { return performBuiltIn(run) }
-    run.turn.method = method.name
-    await Turn.$current.withValue(run.turn) {
-      await ActorTracing.serve(run) { await type.perform(run, method, self) }
-    }
-  }
-
-  private func performBuiltIn(_ run: MethodRun) {
-    let name = run.work.method
-    let discardsMessages = name == Invocation.deletionWithMessages.method
-    if discardsMessages || name == Invocation.deletion.method {
-      run.instance = nil
-      run.effects = TurnEffects(deletes: true, discardsMessages: discardsMessages)
-    } else if name == ActorImage.method, run.kind != nil {
-      ActorImage.perform(run)
-    } else if run.kind == nil {
-      run.result = .failure(
-        .unknownActor,
-        "node \(node) was started without this type; list it in `actors` on all nodes")
-    } else {
-      run.result = .failure(
-        .unknownMethod,
-        "node \(node) has no method \(name); deploy it everywhere before calling it, or list it in "
-          + "`renamedMethods`")
-    }
   }
 
   func memoryError(of actor: ActorAddress) -> ActorError {

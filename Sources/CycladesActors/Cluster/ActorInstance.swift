@@ -8,6 +8,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   /// What all instances of the type share.
   final class Shared: Sendable {
     let codec = Actor.stateCodec
+    let indexes = IndexDefinitions<Actor>()
     /// Set when an entry has failed to decode in a method.
     fileprivate let decodesEagerly = Atomic(false)
     /// The keys of large actors that `check` has found half migrated. Only decoded entries are rewritten.
@@ -28,11 +29,11 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       try await Actor(actorSystem: cluster).whenLocal { [codec] in try codec.encode($0.state) }!
     }
 
-    /// Throws if an actor could not be activated with a state. It runs none of its methods.
+    /// Decodes a state, and throws if an actor could not be activated with it. It runs none of its methods.
     nonisolated(nonsending) func check(
       _ stored: StoredState, of address: ActorAddress, in cluster: ActorCluster
     )
-      async throws
+      async throws -> Actor.State
     {
       var loader = StateLoader(stored, dropping: codec.dropped)
       defer {
@@ -41,7 +42,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
         }
       }
       do {
-        _ = try loader.decode(codec)
+        return try loader.decode(codec)
       } catch  where codec.isIncremental {
         if checkedInitial.withLock({ $0 == nil }) {
           let turn = Turn()
@@ -53,7 +54,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
         }
         let values = checkedInitial.withLock { [$0!] }
         loader = StateLoader(stored, dropping: codec.dropped, initialValues: values)
-        _ = try loader.decode(codec)
+        return try loader.decode(codec)
       }
     }
   }
@@ -62,6 +63,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   private(set) var actor: Actor
   private let shared: Shared
   private var tracker = StateTracker()
+  /// Of the stored state, as of the last commit.
+  private(set) var indexValues = IndexEntries()
   /// `nil` if all entries are decoded at activation.
   let lazyFailure: LazyFailure?
   private let memory: StateMemory?
@@ -118,6 +121,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       actor.state = $0
       return actor.state
     }
+    if !shared.indexes.isEmpty { indexValues = shared.indexes.values(of: actor.state) }
     save(actor.state, of: actor)
   }
 
@@ -171,6 +175,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       return try await actor.whenLocal { try self.change(of: $0, request) }!
     } catch StateTracker.Refusal.tooLarge(let reason) {
       throw ActorError(.tooLarge, actor.id, .notDone, reason)
+    } catch is ForbiddenChange {
+      throw ActorError(.misuse, actor.id, .notDone, CallResult.changeInWatch.reason)
     } catch StateTracker.Refusal.memoryLimit {
       throw actor.actorSystem.memoryError(of: actor.id)
     } catch StateTracker.Refusal.unreadable(let cause) {
@@ -192,6 +198,11 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     if isUntouched, !tracker.storesUnchangedState(request) { return nil }
     let change = try tracker.advance(
       to: state, shared.codec, isUntouched: isUntouched, request)
+    if change != nil {
+      // An untouched state is stored only to fix its random values.
+      if request.forbidsChanges, !isUntouched { throw ForbiddenChange() }
+      if !shared.indexes.isEmpty { indexValues = shared.indexes.values(of: state) }
+    }
     save(state, of: actor)
     return change
   }
@@ -211,6 +222,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     return true
   }
 }
+
+private struct ForbiddenChange: Error {}
 
 extension DurableActor {
   func comparableState() throws -> DeletedState { try DeletedState(state, Self.stateCodec) }

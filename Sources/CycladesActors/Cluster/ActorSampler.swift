@@ -84,6 +84,17 @@ struct ActorSampler: MonitoredActors {
         "actors_by_type", "Actors with a state in the led shards.", led.countByType[type] ?? 0,
         [("type", type)])
     }
+    let fills = led.indexFills ?? []
+    set.gauge(
+      "actors_unindexed", "Actors in the led shards that a new index has yet to visit.",
+      fills.reduce(0) { $0 + $1.pendingActors })
+    set.gauge(
+      "actor_index_fills_stuck",
+      "Types whose new indexes an actor in those shards keeps incomplete.",
+      fills.count { $0.problem != nil })
+    if let age = own.archiveAgeMilliseconds {
+      set.gauge("actor_archive_age_seconds", "The age of the last restorable time.", age / 1000)
+    }
     set.gauge("actor_mailboxes", "Mailboxes with messages in the led shards.", led.mailboxCount)
     set.gauge("actor_messages_waiting", "Messages in those mailboxes.", led.waitingMessages)
     set.gauge(
@@ -135,12 +146,26 @@ extension ActorRuntime {
     return storage
   }
 
+  private func indexFills(of state: ActorShard) -> [AppStatus.IndexFill]? {
+    guard let catalog = state.indexes?.catalog, catalog.hasFills else { return nil }
+    return catalog.types.compactMap { type, entry in
+      guard let fill = entry.fill, !entry.incomplete.isEmpty else { return nil }
+      return AppStatus.IndexFill(
+        type: type.text, indexes: entry.incomplete.map(\.name).sorted(),
+        pendingActors: max(0, (state.countByType[type.text] ?? 0) - fill.visitedCount),
+        problem: fill.problem)
+    }
+  }
+
   fileprivate var shardFigures: [UInt32: AppStatus.Actors] {
     shards.reduce(into: [:]) { all, shard in
       guard let machine = access.machine(of: shard) else { return }
       let state = machine.state
       var figures = AppStatus.Actors()
       figures.countByType = state.countByType
+      figures.countByType[UniqueClaim.typeName] = nil
+      figures.indexFills = indexFills(of: state)
+      figures.archiveAgeMilliseconds = state.archive?.age(at: time)
       figures.storage = storage(of: machine, shard)
       figures.storedBytes = machine.storedByteCount
       figures.mailboxCount = state.mailboxes.count

@@ -18,12 +18,15 @@ final class ActorType: Sendable {
   private let encodedMethods: [(name: SmallBytes, method: Method)]
   let pipelinesCalls: Bool
   let concurrencyMax: Int?
+  /// Sorted by ID.
+  let indexes: [IndexCatalog.Index]
   /// Throws if an actor could not be activated with a state.
   let checkState:
     nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster) async throws -> Void
   /// Whether that has found large actors whose migration is under way.
   let isMigrating: @Sendable () -> Bool
-  let perform: nonisolated(nonsending) @Sendable (MethodRun, Method, ActorCluster) async -> Void
+  /// Without a method, it only works out the actor's index entries.
+  let perform: nonisolated(nonsending) @Sendable (MethodRun, Method?, ActorCluster) async -> Void
   private let dryRun: @Sendable (Method, Arguments, ActorCluster) async throws -> CallResult
 
   final class Method: Sendable {
@@ -60,7 +63,9 @@ final class ActorType: Sendable {
     dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
     perform = { await ActorType.perform($0, $1, on: Actor.self, shared, $2) }
     isMigrating = { shared.migrating.withLock { !$0.isEmpty } }
-    checkState = { try await shared.check($0, of: $1, in: $2) }
+    checkState = { _ = try await shared.check($0, of: $1, in: $2) }
+    indexes = shared.indexes.indexes
+    if let problem = shared.indexes.problem { throw refusal(problem) }
     if Actor.concurrentMethodsMax < 1 {
       throw refusal("needs a positive `concurrentMethodsMax`")
     }
@@ -113,8 +118,12 @@ final class ActorType: Sendable {
     return work.argumentCount <= method.arity ? method : nil
   }
 
+  func method(named name: String, argumentCount: Int) -> Method? {
+    methods[name].flatMap { argumentCount <= $0.arity ? $0 : nil }
+  }
+
   private nonisolated(nonsending) static func perform<Actor: DurableActor>(
-    _ run: MethodRun, _ method: Method, on _: Actor.Type, _ shared: ActorInstance<Actor>.Shared,
+    _ run: MethodRun, _ method: Method?, on _: Actor.Type, _ shared: ActorInstance<Actor>.Shared,
     _ cluster: ActorCluster
   ) async {
     let instance: ActorInstance<Actor>
@@ -140,30 +149,58 @@ final class ActorType: Sendable {
           + "type or its `stateCodec` read it")
       return
     }
-    var decoder = ActorInvocationDecoder(run.work.arguments)
-    do {
-      try await cluster.executeDistributedTarget(
-        on: instance.actor, target: RemoteCallTarget(method.symbol), invocationDecoder: &decoder,
-        handler: run.handler)
-    } catch {
-      run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
+    if let method {
+      var decoder = ActorInvocationDecoder(run.work.arguments)
+      do {
+        try await cluster.executeDistributedTarget(
+          on: instance.actor, target: RemoteCallTarget(method.symbol), invocationDecoder: &decoder,
+          handler: run.handler)
+      } catch {
+        run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
+      }
     }
     defer { discard(run, ifDoomedBy: instance.lazyFailure, cluster) }
     if let request = changeRequest(after: run, method, cluster.options) {
       do throws(ActorError) {
+        let before = shared.indexes.isEmpty ? nil : instance.indexValues
         run.state = try await instance.change(request)
         if request.growthMax < 0, run.state == nil, !request.deletes {
           throw cluster.memoryError(of: run.turn.actor)
         }
         if request.deletedState != nil { run.instance = nil }
+        if let before, method == nil || run.rules.maintainsIndexes && run.state != nil {
+          setIndexEntries(
+            of: run, to: instance.indexValues, from: method == nil ? nil : before, shared)
+        }
         return
       } catch {
         run.result = .failure(error.code, error.message)
+        // The instance has counted the change as committed.
+        if error.code == .misuse { return run.instance = nil }
       }
     } else if run.room < 0, run.result.isFromMethod {
       run.result = .failure(.memoryLimit, cluster.memoryError(of: run.turn.actor).message)
     }
     if await !instance.rollBack(in: cluster) { run.instance = nil }
+  }
+
+  /// - Parameter before: The values before a method. One that it has not changed and that the indexes lack
+  ///   is left to their fill, so that an old duplicate does not make its actor's calls fail.
+  private static func setIndexEntries<Actor>(
+    of run: MethodRun, to values: IndexEntries, from before: IndexEntries?,
+    _ shared: ActorInstance<Actor>.Shared
+  ) {
+    var entries = values
+    if run.rules.isFillingIndexes, let before {
+      entries = values.filter { !before.contains($0) || run.indexEntries.contains($0) }
+    }
+    do {
+      try shared.indexes.check(entries, of: run.turn.actor)
+      run.newIndexEntries = entries
+    } catch {
+      run.result = .failure(error.code, error.message)
+      run.instance = nil
+    }
   }
 
   private static func discard(
@@ -176,11 +213,17 @@ final class ActorType: Sendable {
   }
 
   /// Ends the turn; `nil` if the run has failed, or fails now.
-  private static func changeRequest(after run: MethodRun, _ method: Method, _ options: ActorOptions)
+  private static func changeRequest(
+    after run: MethodRun, _ method: Method?, _ options: ActorOptions
+  )
     -> ChangeRequest?
   {
     let (effects, deletedState) = run.turn.end()
     guard case .value(let value) = run.result else { return nil }
+    if effects != nil, run.turn.isReadOnly {
+      run.result = .changeInWatch
+      return nil
+    }
     if value.count > options.messageBytesMax {
       run.result = .failure(
         .tooLarge, "its result has \(value.count) bytes, above `messageBytesMax`")
@@ -207,7 +250,9 @@ final class ActorType: Sendable {
       growthMax = run.room - (effects?.addsWork == true ? effects!.byteCount : 0)
     }
     return ChangeRequest(
-      isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
+      isReadOnly: run.turn.isReadOnly
+        || method.map { $0.isReadOnly ?? ($0.arity == 0 && value.count > 0) } ?? true,
+      forbidsChanges: run.turn.isReadOnly,
       hasEffects: effects != nil, deletes: effects?.deletes == true, deletedState: deletedState,
       allowsDeltas: run.rules.allowsDeltas, allowsStaging: run.rules.isAtVersion8,
       changeBytesMax: run.rules.commitBytesMax - byteCount,

@@ -46,6 +46,10 @@ public protocol DurableActor: DistributedActor where ActorSystem == ActorCluster
   /// count towards ``ActorOptions/methodTimeout``.
   static var concurrentMethodsMax: Int { get }
 
+  /// The indexes by which actors of this type are found. Declare it with this type, as in
+  /// `static let indexes: [any AnyActorIndex] = [email]`.
+  static var indexes: [any AnyActorIndex] { get }
+
   /// Encodes the state. Use `.codable(dropping:)` after removing a field, and `migrating(from:_:)` after
   /// replacing the type.
   static var stateCodec: StateCodec<State> { get }
@@ -65,6 +69,9 @@ extension DurableActor {
   public static var pipelinesCalls: Bool { false }
   /// No limit.
   public static var concurrentMethodsMax: Int { .max }
+  /// None.
+  public static var indexes: [any AnyActorIndex] { [] }
+
   /// The deterministic `Codable` encoding.
   public static var stateCodec: StateCodec<State> { .codable() }
 

@@ -23,6 +23,10 @@ final class Activation: @unchecked Sendable {
     var runsAhead = false
     var refusals: Refusals?
     var allowsDeltas = false
+    /// Whether the log has the indexes of this release, so that commits maintain them.
+    var maintainsIndexes = false
+    /// Whether actors may still lack entries.
+    var isFillingIndexes = false
     /// Of the cluster.
     var isAtVersion8 = false
     var appVersion: Int32 = 1
@@ -78,6 +82,8 @@ final class Activation: @unchecked Sendable {
   /// The active instance or, without one, the state to activate it with.
   var instance: (any AnyObject & Sendable)?
   var storedState = Result<StoredState?, RunError>.success(nil)
+  /// As of the last run that has ended; `nil` until they are loaded.
+  var indexEntries: IndexEntries?
   var run: MethodRun?
 
   /// An actor pauses at this `heldByteCount`, and a job ends when it has produced as much.

@@ -8,6 +8,8 @@ import Synchronization
 /// Unchecked: the first group of properties belongs to that task, and the second changes only under
 /// the lock of `MethodWorkers`.
 final class MethodRun: @unchecked Sendable {
+  enum Visit { case plain, reclaiming }
+
   var kind: ActorKind?
   var rules = Activation.Rules()
   var instance: (any AnyObject & Sendable)?
@@ -18,6 +20,12 @@ final class MethodRun: @unchecked Sendable {
   /// `nil` if it is unchanged.
   var state: StateChange?
   var effects: TurnEffects?
+  /// What the indexes have of the actor before this run.
+  var indexEntries = IndexEntries()
+  /// What they are to have of the state that it stores.
+  var newIndexEntries: IndexEntries?
+  /// Set if the run only brings those up to date.
+  var visit: Visit?
   /// Set while durable collections are decoded, which may take longer than `methodTimeout`.
   let isLoading = Atomic(false)
 
@@ -69,6 +77,7 @@ final class MethodRun: @unchecked Sendable {
     work.blame = turn.blame
     work.state = state.take()
     work.effects = effects.take()
+    let newEntries = newIndexEntries.take()
     guard case .value(let value) = result else {
       turn.end()
       work.fail(result)
@@ -76,7 +85,13 @@ final class MethodRun: @unchecked Sendable {
     }
     work.result = value
     work.byteCount = value.count + (work.state?.bytes.count ?? 0) + (work.effects?.byteCount ?? 0)
-    return instance != nil && (rules.runsAhead || work.state == nil && work.effects == nil)
+    if let newEntries, !newEntries.isSame(as: indexEntries) {
+      work.indexChange = IndexChange(
+        old: exchange(&indexEntries, with: newEntries), new: newEntries)
+      work.byteCount += work.indexChange!.byteCount + activation!.name.count
+      activation!.indexEntries = newEntries
+    }
+    return instance != nil && (rules.runsAhead || !work.hasChanges)
   }
 }
 

@@ -284,6 +284,7 @@ final class MethodWorkers: Sendable {
         run.kind = activation.kind
         run.rules = activation.rules
         run.instance = activation.instance.take()
+        run.indexEntries = activation.indexEntries ?? IndexEntries()
         run.damage = nil
         switch exchange(&activation.storedState, with: .success(nil)) {
         case .success(let stored): run.storedState = stored

@@ -41,14 +41,18 @@ final class Work: @unchecked Sendable {
   var hasFailed = false
   var state: StateChange?
   var effects: TurnEffects?
-  /// Of the result, the state and the effects.
+  var indexChange: IndexChange?
+  /// Of the result and those three.
   var byteCount = 0
   var blame: Turn.Blame?
   /// Whether it counts in `Activation.uncommittedCount`.
   var changesActor = false
+  /// Whether its commit stores or removes the state, which wakes watchers.
+  var changesState = false
   /// Whether a task that was given up may still read it, so that it cannot be reused.
   var isAbandoned = false
 
+  var hasChanges: Bool { state != nil || effects != nil || indexChange != nil }
   var message: Message? { extras?.message }
   var callers: [ActorAddress] { extras?.callers ?? [] }
   var trace: [String: String] { extras?.trace ?? [:] }

@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesState
 
 /// A message on its way to an actor.
@@ -77,6 +78,9 @@ package struct ActorCommand: Sendable {
     case stage([UInt8])
     /// Replaces a state with its own row, which ends the chain of its deltas.
     case rebase(name: [UInt8], row: [UInt8])
+    case catalog(IndexCatalog.Change)
+    /// Returns whether the archiver has the lease. It is a command of its own.
+    case archive(ArchiveRenewal)
 
     /// A claim that is refused unless the shard is still at `epoch`. It returns nothing.
     static func conditionalClaim(after epoch: UInt64) -> Kind {
@@ -137,6 +141,13 @@ package struct ActorCommand: Sendable {
       output.append(UInt8(14))
       output.append(field: name)
       output.append(field: row)
+    // These consist of strings and numbers, which always encode.
+    case .catalog(let change):
+      output.append(UInt8(16))
+      output.append(field: try! SmallBytes(encoding: change))
+    case .archive(let renewal):
+      output.append(UInt8(17))
+      output.append(field: try! SmallBytes(encoding: renewal))
     }
   }
 
@@ -167,6 +178,8 @@ package struct ActorCommand: Sendable {
     case 12: kind = .audit
     case 13: kind = .stage(try input.field())
     case 14: kind = try .rebase(name: input.field(), row: input.field())
+    case 16: kind = .catalog(try input.smallField().decoded())
+    case 17: kind = .archive(try input.smallField().decoded())
     case let other: throw ReplicationError(.incompatibleVersion, "the kind \(other) is unknown")
     }
   }

@@ -21,6 +21,10 @@ public struct ActorError: Error, CustomStringConvertible {
     public static let memoryLimit = Code(description: "memoryLimit")
     /// The file with the actor's state or idempotency key is damaged, and could not be repaired.
     public static let damaged = Code(description: "damaged")
+    /// Another actor has the value that the method would give to a unique ``ActorIndex``.
+    public static let duplicateValue = Code(description: "duplicateValue")
+    /// An ``ActorIndex`` cannot be queried yet, because it does not have all actors.
+    public static let indexIncomplete = Code(description: "indexIncomplete")
     /// The method, or the call as a whole, took too long.
     public static let timeout = Code(description: "timeout")
     /// Actors wait for each other.

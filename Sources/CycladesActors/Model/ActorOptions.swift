@@ -138,4 +138,12 @@ package enum ActorBug: CaseIterable, Sendable {
   case damageIsAbsence
   /// The claim of a former leader ends its successor's epoch.
   case lateClaim
+  /// A change between two polls of a watcher's process is not reported.
+  case lostWakeUp
+  /// A unique value is taken from an owner whose commit has yet to come.
+  case twoOwners
+  /// A leader whose release lacks an index writes without marking it incomplete.
+  case staleIndexRow
+  /// An archive marks each shard at the same log time, and not at a consistent cut.
+  case cutByLogTime
 }

@@ -26,6 +26,7 @@ extension ActorShard: RunOwner {
   var bufferedByteCount: Int {
     let (overhead, changes) = (64, cold?.changes ?? ActorStates())
     return states.byteCount + changes.byteCount + overhead * (states.count + changes.count)
+      + (indexes?.bufferedByteCount ?? 0)
   }
 
   private var checkedRuns: RunSet {
@@ -41,7 +42,7 @@ extension ActorShard: RunOwner {
     if deltas?.count == 0 { return .memory(nil) }
     return .runs(
       RunLookup(
-        RowKey.state(of: name), in: checkedRuns,
+        RowKey.key(RowKey.states, of: name), in: checkedRuns,
         deltas: deltas?.withBytes { [UInt8](copying: $0) } ?? []))
   }
 
@@ -61,7 +62,9 @@ extension ActorShard: RunOwner {
     var name: [UInt8] = []
     func add(_ type: SmallBytes, _ key: SmallBytes, _ kind: RowKind, _ value: RawSpan) {
       name.removeAll(keepingCapacity: true)
-      type.withBytes { type in key.withBytes { RowKey.append(type: type, key: $0, to: &name) } }
+      type.withBytes { type in
+        key.withBytes { RowKey.append(RowKey.states, type: type, key: $0, to: &name) }
+      }
       rows.add(name.rawSpan, kind, value)
     }
     states.forEachState { type, key, state in
@@ -79,6 +82,7 @@ extension ActorShard: RunOwner {
     at time: UInt64, counted: (_ byteCount: Int, _ deadline: UInt64) -> Void
   ) -> RowBuffer {
     var rows = bufferedStates()
+    indexes?.addBufferedRows(to: &rows)
     Effects.current?.stored?.forEachKey { name, kept, deadline in
       guard CallKey.isStoredName(name), deadline > time else { return }
       let key = Array(name.utf8)
@@ -101,6 +105,7 @@ extension ActorShard: RunOwner {
     sealed.peakByteCount = max(compacts ? 0 : sealed.peakByteCount, sealed.byteCount)
     cold = sealed
     states = ActorStates()
+    indexes?.emptyBuffer()
     return runs.chain
   }
 
@@ -196,8 +201,11 @@ struct StateCursor: Sendable {
 }
 
 extension TypedMachine<ActorShard> {
-  /// What counts towards `storedBytesMax`: states, timers and idempotency keys.
-  var storedByteCount: Int { (state.cold?.byteCount ?? state.states.byteCount) + effects.byteCount }
+  /// What counts towards `storedBytesMax`: states, indexes, timers and idempotency keys.
+  var storedByteCount: Int {
+    (state.cold?.byteCount ?? state.states.byteCount) + (state.indexes?.byteCount ?? 0)
+      + effects.byteCount
+  }
 
   /// What a seal would move out of memory.
   var bufferedByteCount: Int { state.bufferedByteCount + effects.keyByteCount }

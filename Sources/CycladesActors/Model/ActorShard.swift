@@ -15,6 +15,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   private enum CodingKeys: CodingKey {
     case epoch, states, mailboxes, timers, delivered, messageCount, held, uploads, cold, staged
+    case indexes, archive
   }
 
   private(set) var epoch: UInt64 = 0
@@ -24,6 +25,12 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   var cold: SealedStates?
   /// They differ between replicas while those merge, so neither digests nor the codec have them.
   package var runs = RunSet()
+  /// `nil` until a release has declared an index.
+  var indexes: IndexTable?
+  /// `nil` until the cluster is archived.
+  var archive: ArchiveLease?
+  /// The latest commands, while it is. Each replica has its own.
+  private(set) var tail: CommandTail?
   /// The parts of a state that is too large for one commit.
   private var staged: [UInt8]?
   /// By path, for the actors that have any.
@@ -81,7 +88,16 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   package mutating func apply(_ command: ActorCommand, _ context: ApplyContext) throws(Stale)
     -> SmallBytes
   {
+    if archive != nil { record(command, at: context.time) }
     do { return try apply(command.kind, isBatched: false, context) } catch { throw Stale() }
+  }
+
+  private mutating func record(_ command: ActorCommand, at time: UInt64) {
+    if case .archive = command.kind { return }
+    archive!.position += 1
+    guard archive!.isRecording(at: time) else { return tail = nil }
+    if tail == nil { tail = CommandTail() }
+    tail?.append(command, at: archive!.position, time: time, bytesMax: archive!.tailBytesMax)
   }
 
   private mutating func apply(_ kind: ActorCommand.Kind, isBatched: Bool, _ context: ApplyContext)
@@ -106,6 +122,8 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       if !isBatched { return fullMailboxes(after: delivery).encoded }
     case .fire(let name, let envelope):
       _ = forget(ExactString(name), of: envelope.actor.path)
+      // The replay of an archive has this command, but fires no timer.
+      context.cancelTimer(Self.name(of: ExactString(name), envelope.actor.path))
       enqueue(envelope, at: context.time, timer: ExactString(name))
     case .upgrade(let shardCount):
       if !isUpgraded { upgrade(shardCount: Int(shardCount)) }
@@ -117,6 +135,12 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       if staged == nil { staged = [] }
       staged?.append(contentsOf: part)
     case .rebase(let name, let row): states.set(StoredState(row: row.rawSpan), of: name.rawSpan)
+    case .catalog(let change):
+      if indexes == nil { indexes = IndexTable() }
+      indexes?.catalog.apply(change)
+    case .archive(let renewal):
+      guard isUpgraded else { throw Stale() }
+      return try SmallBytes(encoding: ArchiveLease.renew(&archive, renewal, at: context.time))
     case .dropUpload(let upload): uploads.dropUpload(upload)
     case .fail(let failure): record(failure)
     case .resolve(let number, let retries):
@@ -142,6 +166,8 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   mutating func recover(shardCount: Int, now nanoseconds: UInt64) {
     if !isUpgraded { upgrade(shardCount: shardCount) }
     held?.outbox.skipLostIndices(now: nanoseconds)
+    indexes?.catalog.distrustUniqueIndexes()
+    archive = nil
   }
 
   // MARK: Commits
@@ -164,6 +190,10 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
         }
         guard let state = staged.take() else { throw Stale() }
         try apply(commit, state: state.rawSpan, prefix.change, context)
+      } else if kind == IndexChange.kind {
+        guard indexes != nil else { throw Stale() }
+        let hasRuns = cold != nil
+        try indexes!.applyChange(from: &input, hasRuns: hasRuns)
       } else {
         let own = try apply(ActorCommand(kind: kind, from: &input).kind, isBatched: true, context)
         if own.count > 0 { own.withBytes { output.append(sized: $0) } }
@@ -375,7 +405,9 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 // Written out, because the macro would make every user build swift-syntax.
 extension ActorShard {
   package func fastEncode(to encoder: inout FastEncoder) throws {
-    let optionals = [isUpgraded, uploads != nil, cold != nil, staged != nil]
+    let optionals = [
+      isUpgraded, uploads != nil, cold != nil, staged != nil, indexes != nil, archive != nil,
+    ]
     try encoder.beginRecord(fieldCount: 6 + optionals.count { $0 })
     if let cold {
       encoder.beginField("cold")
@@ -395,6 +427,14 @@ extension ActorShard {
     try encoder.encode(states)
     encoder.beginField("timers")
     try encoder.encode(timers)
+    if let archive {
+      encoder.beginField("archive")
+      try encoder.encode(archive)
+    }
+    if let indexes {
+      encoder.beginField("indexes")
+      try encoder.encode(indexes)
+    }
     if let uploads {
       encoder.beginField("uploads")
       try encoder.encode(uploads)

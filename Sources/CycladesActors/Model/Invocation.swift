@@ -10,6 +10,9 @@ struct Invocation: Codable, Sendable {
   static let deletion = Invocation(method: "delete")
   static let deletionWithMessages = Invocation(method: "delete with messages")
 
+  /// Begins the name of a method that must change nothing, as the calls of a watch.
+  static let readOnlyPrefix = "#read "
+
   var byteCount: Int { method.utf8.count + arguments.bytes.count - 4 * arguments.count }
   var encodedByteCount: Int { 8 + method.utf8.count + arguments.bytes.count }
 

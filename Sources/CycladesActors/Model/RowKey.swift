@@ -3,23 +3,33 @@ import CycladesState
 /// The keys of a shard's runs. An idempotency key is stored under its own name, which begins with `a`.
 enum RowKey {
   static let idempotencyKeys = [UInt8(ascii: "a")]
+  /// Followed by an entry of an index and its actor's key. Such a row has no value.
+  static let indexed = [UInt8(ascii: "i")]
+  /// These two are followed by an actor's path.
+  static let entries = [UInt8(ascii: "e")]
   static let states = [UInt8(ascii: "s")]
 
   /// The name of a type has no slash.
   static func states(ofType type: String) -> [UInt8] { states + type.utf8 + [UInt8(ascii: "/")] }
 
-  static func append(type: RawSpan, key: RawSpan, to output: inout [UInt8]) {
-    output += states
+  static func append(entry: RawSpan, key: RawSpan, to output: inout [UInt8]) {
+    output += indexed
+    output.append(copying: entry)
+    output.append(copying: key)
+  }
+
+  static func append(_ prefix: [UInt8], type: RawSpan, key: RawSpan, to output: inout [UInt8]) {
+    output += prefix
     output.append(copying: type)
     output.append(UInt8(ascii: "/"))
     output.append(copying: key)
   }
 
-  static func state(of name: RawSpan) -> [UInt8] {
+  static func key(_ prefix: [UInt8], of name: RawSpan) -> [UInt8] {
     let (type, key) = ActorStates.split(name)
     var output: [UInt8] = []
     output.reserveCapacity(name.byteCount)
-    append(type: name.extracting(type), key: name.extracting(key), to: &output)
+    append(prefix, type: name.extracting(type), key: name.extracting(key), to: &output)
     return output
   }
 }

@@ -29,6 +29,8 @@ final class Turn: @unchecked Sendable {
   var appVersion: Int32 = 1
   /// Whether all nodes read a `DurableArray` whose slots have gaps.
   var allowsGaps = false
+  /// Whether a watch has called the method, directly or through others.
+  var isReadOnly = false
   /// The actors whose methods wait for this one, outermost first.
   private(set) var callers: [ActorAddress] = []
   private let storage = Lock(Storage())
@@ -44,8 +46,12 @@ final class Turn: @unchecked Sendable {
     isDoomed.store(false, ordering: .relaxed)
     self.actor = actor
     self.callers = callers
+    isReadOnly = false
     blame = nil
   }
+
+  /// Lets the runtime make calls in the actor's name after the method, until the next `end`.
+  func resume() { storage.withLock { $0.isRunning = true } }
 
   /// Adds to what the turn will commit; false if it has ended.
   func record(_ change: (inout TurnEffects) -> Void) -> Bool {

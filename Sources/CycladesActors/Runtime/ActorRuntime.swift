@@ -42,6 +42,10 @@ final class ActorRuntime {
   private(set) var kinds: [String: ActorKind] = [:]
   /// By type, and by each name of a renamed method: all names of that method.
   var renames: [String: [String: [String]]] = [:]
+  /// Those of this release. Set before the start.
+  var indexes: IndexCatalog.Declared = [:]
+  /// Its shards fill their indexes one page at a time. The next may begin then.
+  var nextFillAt = Instant(nanoseconds: 0)
   var drains = ShardDrains()
   /// `nil` if no type limits its concurrency, and after the end.
   private(set) var limiter: MethodLimiter?
@@ -205,7 +209,8 @@ final class ActorRuntime {
 
   /// Whether no method runs, and no call or message waits other than to be retried.
   var isIdle: Bool {
-    calls.isEmpty && !isFlushScheduled
+    calls.count == terms.reduce(0) { $0 + ($1?.leader?.watchers.pollCount ?? 0) }
+      && !isFlushScheduled
       && terms.indices.allSatisfy { term(of: UInt32($0))?.isIdle ?? true }
   }
 
@@ -214,7 +219,7 @@ final class ActorRuntime {
     for case let (shard, term?) in terms.enumerated() {
       counts.active += term.leader?.scheduler.activeCount ?? 0
       let state = access.machine(of: UInt32(shard))?.state
-      counts.stored += state?.actorCount ?? 0
+      counts.stored += (state?.actorCount ?? 0) - (state?.countByType[UniqueClaim.typeName] ?? 0)
       counts.setAside += state?.held?.setAside.entries.count ?? 0
     }
     return counts

@@ -85,7 +85,7 @@ final class OutgoingCalls {
     slots = Array(repeating: Slots(), count: runtime.options.shards)
   }
 
-  var isEmpty: Bool { free.count == calls.value.count }
+  var count: Int { calls.value.count - free.count }
 
   static let stopped = CallResult.failure(.interrupted, "the node has stopped")
 
@@ -232,7 +232,7 @@ final class OutgoingCalls {
 
   func tick() {
     if calls.value.count > Self.keptMax { shrink() }
-    if isEmpty { return }
+    if count == 0 { return }
     let now = runtime.reactor.now
     let due = open { call in
       guard call.sent == nil || now - call.startedAt >= Self.slowAfter else { return false }

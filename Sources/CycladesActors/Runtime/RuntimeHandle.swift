@@ -68,6 +68,21 @@ final class RuntimeHandle: Sendable {
     }
   }
 
+  /// Makes a call of the runtime's own, for which a stop does not wait.
+  func ask(_ request: Request, of shard: UInt32) async -> CallResult {
+    await Resumption<CallResult>.wait { caller in
+      post { runtime in
+        guard runtime.workers != nil else { return caller.resume(OutgoingCalls.stopped) }
+        runtime.call(request, on: shard) {
+          caller.resume(
+            $0.map(CallResult.init(decoding:)) ?? .failure(.timeout, "it has no leader"))
+        }
+      } orDropped: {
+        caller.resume(OutgoingCalls.stopped)
+      }
+    }
+  }
+
   /// Runs work that blocks on a thread of its own, or at once in a simulation, where it is `nil` if the
   /// reactor has ended.
   nonisolated(nonsending) func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value)

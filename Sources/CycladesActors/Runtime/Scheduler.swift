@@ -19,6 +19,10 @@ final class Scheduler {
   /// The actors whose states are being read from runs.
   private var readingCount = 0
   private var isStopped = false
+  /// See `Activation.Rules`.
+  var maintainsIndexes = false, isFillingIndexes = false
+  /// The running jobs that began before `maintainsIndexes` was set.
+  private(set) var unindexedJobCount = 0
   /// The last event that was searched for arrivals.
   private var arrivalsThrough: UInt64 = 0
   private var scratch = Reply()
@@ -194,12 +198,15 @@ final class Scheduler {
       activation.load = .none
       activation.rules = .init(
         runsCalls: runsCalls, runsAhead: runsAhead, refusals: refusals,
-        allowsDeltas: isUpgraded, isAtVersion8: isAtVersion8, appVersion: appVersion,
+        allowsDeltas: isUpgraded, maintainsIndexes: maintainsIndexes,
+        isFillingIndexes: isFillingIndexes,
+        isAtVersion8: isAtVersion8 || maintainsIndexes, appVersion: appVersion,
         commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count,
         room: room)
       activation.prefersMessage = runsCalls
       activation.isRunning = true
       runningCount += 1
+      if !maintainsIndexes { unindexedJobCount += 1 }
       runtime.start(activation)
     }
     ready.removeAll(keepingCapacity: true)
@@ -212,6 +219,9 @@ final class Scheduler {
   /// nothing can change it meanwhile.
   private func load(_ activation: Activation, from replica: ActorShard) -> Bool {
     guard activation.load == .none else { return activation.load == .done }
+    if activation.indexEntries == nil, !loadEntries(of: activation, from: replica) {
+      return activation.load == .done
+    }
     if let known = activation.footprint.state {
       activation.storedState = .success(known)
       activation.load = .done
@@ -267,6 +277,37 @@ final class Scheduler {
     isInline = false
   }
 
+  /// False if they are not known yet, or are lost.
+  private func loadEntries(of activation: Activation, from replica: ActorShard) -> Bool {
+    let (entries, lookup) = activation.name.withBytes {
+      replica.locateEntries(of: activation.actor, name: $0)
+    }
+    guard let lookup else {
+      activation.indexEntries = entries
+      return true
+    }
+    activation.load = .reading
+    readingCount += 1
+    var isInline = true
+    runtime.reader.finish(lookup, decode: { $0 }) { [self] result in
+      if isStopped { return }
+      switch result {
+      case .success(let found):
+        activation.indexEntries = IndexEntries(bytes: found.value ?? .empty)
+        activation.load = .none
+        runtime.coldReadCounts[Int(shard)] += found.readCount
+      case .failure(let error) where error.isPermanent:
+        activation.storedState = .failure(error)
+        activation.load = .done
+      case .failure: return awaitRepair(activation)
+      }
+      readingCount -= 1
+      if !isInline { wake(activation) }
+    }
+    isInline = false
+    return activation.indexEntries != nil
+  }
+
   private func awaitRepair(_ activation: Activation) {
     runtime.reactor.schedule(after: RunError.retryInterval) { [self] in
       if isStopped { return }
@@ -307,6 +348,7 @@ final class Scheduler {
   /// Takes back what the job has not run.
   func jobEnded(_ activation: Activation) {
     runningCount -= 1
+    if !activation.rules.maintainsIndexes { unindexedJobCount -= 1 }
     activation.isRunning = false
     runtime.limiter?.release(activation)
     if activation.rules.runsCalls {

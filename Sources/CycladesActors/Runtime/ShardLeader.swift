@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesReplicated
 import CycladesReplication
 import CycladesState
@@ -19,6 +20,8 @@ final class ShardLeader {
   private let runtime: ActorRuntime
   private let relay: MessageRelay
   private var sealer: Sealer
+  private let indexer: Indexer
+  let watchers: WatchSessions
   private(set) var calls = IncomingCalls()
   private var hasNewEvents = false
   private var identified = IdentifiedCalls()
@@ -38,6 +41,8 @@ final class ShardLeader {
     sealer = Sealer(gate, machine.state)
     scheduler = Scheduler(shard, machine, runtime)
     relay = MessageRelay(shard, machine, gate, runtime)
+    indexer = Indexer(shard, machine.state, gate, scheduler, runtime)
+    watchers = WatchSessions(gate, runtime)
   }
 
   /// `nil` if the replica has left this epoch, or is being rebuilt.
@@ -55,6 +60,8 @@ final class ShardLeader {
     if exchange(&hasResigned, with: true) { return }
     scheduler.stop()
     relay.stop()
+    indexer.stop()
+    watchers.stop()
     gate.close()
     for work in exchange(&calls, with: IncomingCalls()).all {
       let call = work.call!
@@ -70,6 +77,8 @@ final class ShardLeader {
     calls.expire(at: runtime.reactor.now)
     scheduler.tick(activationsMax: activationsMax)
     relay.tick(machine)
+    indexer.tick(machine.state)
+    watchers.tick()
   }
 
   func eventsChanged() {
@@ -261,15 +270,23 @@ final class ShardLeader {
     guard let method = try? input.text(), input.read(UInt32.self) == 1,
       let argument = try? input.fieldSpan()
     else { return }
-    if method == KeysRequest.method,
-      let request: KeysRequest = try? SmallBytes(copying: argument).decoded()
-    {
+    let encoded = method == Delivery.method ? .empty : SmallBytes(copying: argument)
+    if method == KeysRequest.method, let request: KeysRequest = try? encoded.decoded() {
       return request.serve(in: shard, runtime, answer)
+    }
+    if method == IndexRequest.method, let request: IndexRequest = try? encoded.decoded() {
+      return request.serve(in: shard, runtime, answer)
+    }
+    if method == WatchRequest.method, let request: WatchRequest = try? encoded.decoded() {
+      return watchers.serve(request, answer)
+    }
+    if method == ArchiveRenewal.method, let renewal: ArchiveRenewal = try? encoded.decoded() {
+      return runtime.propose(.archive(renewal), to: shard, answer)
     }
     input = ByteReader(argument)
     guard method == Delivery.method, let delivery = try? Delivery(from: &input) else {
       return SetAsideRequest.serve(
-        SmallBytes(copying: argument), stableID, in: shard, runtime, answer)
+        encoded, stableID, in: shard, runtime, answer)
     }
     if !delivery.messages.isEmpty { gate.append(.deliver(delivery), byteCount: argument.byteCount) }
     gate.hold { [self] isDone in
@@ -290,7 +307,8 @@ final class ShardLeader {
       relay.deliverAtOnce(exchange(&work.effects!.messages, with: []))
     }
     if work.hasFailed { runtime.counts.failures += 1 }
-    work.changesActor = work.state != nil || work.effects != nil || work.call == nil
+    work.changesActor = work.hasChanges || work.call == nil
+    work.changesState = work.state != nil || work.effects?.deletes == true
     if work.changesActor { activation.uncommittedCount += 1 }
     if let call = work.call {
       runtime.counts.calls += 1
@@ -329,6 +347,7 @@ final class ShardLeader {
         name: activation.name, call: work.clientCall ?? work.call?.id, result: work.result,
         consumed: work.message?.number ?? 0, state: state, effects: work.effects, key: work.keptKey,
         to: &$0)
+      work.indexChange.take()?.append(name: activation.name, to: &$0)
     }
     if isDelta { sealer.rebaseIfDue(activation, runtime.budget) }
     scheduler.weigh(activation)
@@ -343,6 +362,7 @@ final class ShardLeader {
     for work in batch.works {
       let activation = work.activation!
       if work.changesActor { activation.uncommittedCount -= 1 }
+      if work.changesState { watchers.noteChange(of: activation) }
       activation.heldByteCount -= work.byteCount
       scheduler.wake(activation)
       if let effects = work.effects { relay.committed(effects.messages) }
@@ -362,6 +382,7 @@ final class ShardLeader {
         answer(work, call)
       }
     }
+    watchers.reportChanges()
   }
 
   private func answer(_ work: Work, _ call: Work.Call) {

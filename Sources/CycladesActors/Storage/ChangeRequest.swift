@@ -1,6 +1,8 @@
 /// What decides how the state is committed after a method has returned.
 struct ChangeRequest: Sendable {
   var isReadOnly = false
+  /// Set for the calls of a watch.
+  var forbidsChanges = false
   /// Whether the method has sent a message, changed a timer or deleted its actor.
   var hasEffects = false
   /// Whether the commit removes the stored state, unless it has a change.

@@ -9,6 +9,12 @@ struct Request: Sendable {
   /// The context of the caller's span.
   var trace: [String: String] = [:]
 
+  var readOnly: Request {
+    var request = self
+    request.invocation.method = Invocation.readOnlyPrefix + invocation.method
+    return request
+  }
+
   /// Appends the parts of its `CallRecord` before and after the time, as two fields.
   func append(to output: inout Reply) {
     var start = output.beginSized()

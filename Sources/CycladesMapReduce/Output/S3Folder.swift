@@ -67,6 +67,17 @@ package struct S3Folder {
     }
   }
 
+  /// Writes a small object with one request.
+  package func put(_ name: String, _ bytes: [UInt8]) throws {
+    try client.request("PUT", path.appending(name), body: bytes)
+  }
+
+  package func contents(of name: String) throws -> [UInt8] {
+    try client.request("GET", path.appending(name)).body
+  }
+
+  package func remove(_ name: String) throws { try client.request("DELETE", path.appending(name)) }
+
   package func download(_ name: String, byteCount: Int, _ take: ([UInt8]) throws -> Void) throws {
     for start in stride(from: 0, to: byteCount, by: Self.rangeBytes) {
       let range = "bytes=\(start)-\(min(start + Self.rangeBytes, byteCount) - 1)"

@@ -25,6 +25,12 @@ extension AppStatus {
     /// `nil` if the nodes run Cyclades 0.4.0 or earlier.
     public package(set) var storage: Storage?
 
+    /// The indexes that are being filled; `nil` for none.
+    public package(set) var indexFills: [IndexFill]?
+
+    /// How old the last restorable time of the continuous archive is; `nil` without an archive.
+    public package(set) var archiveAgeMilliseconds: Int?
+
     package static let rowsMax = 10
 
     package init() {}
@@ -82,6 +88,7 @@ extension AppStatus {
 
 extension AppStatus.Actors {
   private static let stuckMilliseconds = 60_000
+  private static let staleArchiveMilliseconds = 300_000
 
   /// Adds up the figures of shards.
   package init(merging shards: [UInt32: Self]) {
@@ -104,6 +111,9 @@ extension AppStatus.Actors {
     setAside = Array(parts.flatMap(\.setAside).prefix(Self.rowsMax))
     storage = .init(merging: parts.compactMap(\.storage))
     releaseCheck = .init(merging: parts.compactMap(\.releaseCheck))
+    let fills = parts.flatMap { $0.indexFills ?? [] }.merged
+    indexFills = fills.isEmpty ? nil : fills
+    archiveAgeMilliseconds = parts.compactMap(\.archiveAgeMilliseconds).min()
   }
 
   /// Drops the rows that a merge would drop, so that a node with many shards sends few.
@@ -130,7 +140,11 @@ extension AppStatus.Actors {
         "\(setAsideCount) \(setAsideCount == 1 ? "message is" : "messages are") set aside. Call "
           + "`retryMessage` or `discardMessage`.")
     }
-    return (releaseCheck?.problems ?? []) + (storage?.problems ?? [])
+    if let age = archiveAgeMilliseconds, age > Self.staleArchiveMilliseconds {
+      texts.append(
+        "The archive ends \(age / 60_000) minutes ago. Check that the archiver runs, and has room.")
+    }
+    return (releaseCheck?.problems ?? []) + (storage?.problems ?? []) + (indexFills?.problems ?? [])
       + texts.map { AppStatus.Problem(severity: "warning", text: $0) }
   }
 }

@@ -77,7 +77,9 @@ package struct AppBackup: Sendable {
       let problem =
         directory.has(BackupDirectory.serverManifest)
         ? "is a backup of the server, not of an app. Use `cyclades restore` for it"
-        : "is not a complete backup: it has no manifest. Check the path, or use another backup"
+        : directory.has(BackupDirectory.archiveHeader)
+          ? "is an archive. Make a backup of it with `ActorCluster.makeBackup`"
+          : "is not a complete backup: it has no manifest. Check the path, or use another backup"
       throw ReplicationError(.foreignFolder, "\(directory.name) \(problem)")
     }
     manifest = try Self.decode(

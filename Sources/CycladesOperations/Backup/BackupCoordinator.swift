@@ -8,7 +8,7 @@ package struct BackupCoordinator: Sendable {
 
   /// A planted bug: a cut counts although a shard has changed after its hold expired.
   package var skipsConfirmation = false
-  private let leaders: ShardLeaders
+  let leaders: ShardLeaders
   /// A client has a node make the cut, so that its distance does not prolong the hold.
   private var link: ClientLink?
 
@@ -30,7 +30,7 @@ package struct BackupCoordinator: Sendable {
   }
 
   package var shardCount: Int { leaders.shards.count }
-  private var runtime: any BackupRuntime { leaders.runtime }
+  var runtime: any BackupRuntime { leaders.runtime }
 
   /// Makes cuts for clients.
   package func register(in services: NodeServices) {
@@ -68,7 +68,7 @@ package struct BackupCoordinator: Sendable {
   }
 
   /// Of two backups into one folder, only one can create the first file.
-  private static func claim(_ path: String) throws(ReplicationError) -> BackupDirectory {
+  static func claim(_ path: String) throws(ReplicationError) -> BackupDirectory {
     try AppBackup.check(path: path, forS3: "Use `cyclades backup --app` for S3")
     let directory = try BackupDirectory.make(path)
     let first = BackupDirectory.fileName(0)
@@ -103,7 +103,7 @@ package struct BackupCoordinator: Sendable {
   {
     progress(0, 0)
     for number in 0..<Self.cutsMax {
-      let lease = min(Self.leaseMin << (number / 3), BackupQuery.leaseMax)
+      let lease = Self.lease(after: number)
       let attempt = CutAttempt(backup: runtime.randomID(), lease: lease)
       if let captures = try await cut(attempt) {
         return try await copy(captures, of: attempt.backup, to: directory, progress)
@@ -118,7 +118,12 @@ package struct BackupCoordinator: Sendable {
         + "node that is overloaded or has a slow disk")
   }
 
-  private func cut(_ attempt: CutAttempt) async throws -> [BackupQuery.Capture]? {
+  /// In milliseconds.
+  static func lease(after failures: Int) -> Int {
+    min(leaseMin << min(failures / 3, 8), BackupQuery.leaseMax)
+  }
+
+  func cut(_ attempt: CutAttempt) async throws -> [BackupQuery.Capture]? {
     guard let link else {
       return try await attempt.run(leaders, skipsConfirmation: skipsConfirmation)
     }
@@ -133,11 +138,11 @@ package struct BackupCoordinator: Sendable {
   }
 
   /// What this misses expires.
-  private func discard(_ backup: UInt64) async {
+  func discard(_ backup: UInt64) async {
     _ = try? await leaders.askAll { _ in .discard(backup: backup) }
   }
 
-  private func copy(
+  func copy(
     _ captures: [BackupQuery.Capture], of backup: UInt64, to directory: BackupDirectory,
     _ progress: @escaping Progress
   ) async throws -> AppBackup.Manifest? {

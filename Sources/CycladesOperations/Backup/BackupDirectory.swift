@@ -38,6 +38,8 @@ package struct BackupDirectory: Sendable {
 
   package static let serverManifest = "manifest.json"
   package static let appManifest = "manifest"
+  /// Completes the folder of an archive instead.
+  package static let archiveHeader = "archive"
   private static let headBytes = 12
 
   package init(path: String) {
@@ -69,7 +71,7 @@ package struct BackupDirectory: Sendable {
 
   /// Removes the files of an unfinished backup.
   package func discard() {
-    if has(Self.serverManifest) || has(Self.appManifest) { return }
+    if [Self.serverManifest, Self.appManifest, Self.archiveHeader].contains(where: has) { return }
     for file in (try? Files.names(in: path)) ?? [] { try? Files.remove("\(path)/\(file)") }
     if isNew { try? Files.removeTree(path) }
   }

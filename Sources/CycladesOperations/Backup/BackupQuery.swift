@@ -7,6 +7,10 @@ enum BackupQuery: Codable {
   /// Holds the shard's commands for at most `lease` milliseconds, and gives a `Capture` once those in
   /// flight are applied. Without a lease it gives one at once.
   case capture(backup: UInt64, lease: Int)
+  /// The same for an archive, from cluster version 8 on. The `Capture` has a position.
+  case captureForArchive(backup: UInt64, lease: Int, content: Content)
+  /// Gives the next `ArchivedCommands`, unless they are gone.
+  case commands(after: ArchivePosition)
   /// Ends the hold. The capture is gone if the state has changed since.
   case confirm(capture: UInt64)
   /// Gives a part, or no bytes after the last. Parts are read in order.
@@ -19,6 +23,14 @@ enum BackupQuery: Codable {
     /// Random, because two leaders may each have a capture for one backup.
     var id: UInt64
     var cut: AppBackup.Cut
+    var position: ArchivePosition?
+  }
+
+  enum Content: Codable {
+    /// Only the position.
+    case mark
+    /// What a replay begins with, as `BasePart`s.
+    case base
   }
 
   /// The first byte of an answer.

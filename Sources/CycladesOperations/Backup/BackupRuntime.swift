@@ -1,10 +1,13 @@
 package import CycladesReplication
 import CycladesTransport
+import FoundationEssentials
 
 /// The time, chance and threads of a backup, which a simulation replaces.
 package protocol BackupRuntime: Sendable {
   /// Since any fixed instant.
   var now: Duration { get }
+  /// Since 1970, and rounded up.
+  var wallClockMilliseconds: UInt64 { get }
   func randomID() -> UInt64
   func sleep(for duration: Duration) async
   /// Runs work that blocks.
@@ -18,6 +21,9 @@ package struct SystemBackupRuntime: BackupRuntime {
   package init() {}
 
   package var now: Duration { .now - start }
+  package var wallClockMilliseconds: UInt64 {
+    UInt64(max(0, Date().timeIntervalSince1970) * 1000) + 1
+  }
   package func randomID() -> UInt64 { .random(in: 0 ... .max) }
   package func sleep(for duration: Duration) async { try? await Task.sleep(for: duration) }
 

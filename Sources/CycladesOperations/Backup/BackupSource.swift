@@ -10,15 +10,17 @@ package final class BackupSource {
   private final class Session {
     let backup: UInt64
     let id: UInt64
+    let content: BackupQuery.Content?
     var heldUntil: Instant
     var usedAt: Instant
-    var captured: (cut: AppBackup.Cut, changeCount: UInt64)?
+    var captured: (capture: BackupQuery.Capture, changeCount: UInt64)?
     /// Holds the copy until `stream` takes it.
     var encoder: PartStream.Encoder?
     var stream: PartStream?
 
-    init(_ backup: UInt64, lease: Int, on reactor: Reactor) {
+    init(_ backup: UInt64, _ content: BackupQuery.Content?, lease: Int, on reactor: Reactor) {
       self.backup = backup
+      self.content = content
       id = reactor.random()
       usedAt = reactor.now
       heldUntil = reactor.now + .milliseconds(min(max(0, lease), BackupQuery.leaseMax))
@@ -41,6 +43,7 @@ package final class BackupSource {
 
   /// Each capture may come to hold a whole copy of its shard.
   private static let sessionsMax = 8
+  private static let commandBytesTarget = 1 << 20
 
   package init(shardCount: Int) { self.shardCount = shardCount }
 
@@ -62,18 +65,28 @@ package final class BackupSource {
       session?.usedAt = host.reactor.now
       return session
     }
-    switch query {
-    case .probe: return (.done, [])
-    case .capture(let backup, let lease):
-      let session = open(backup, in: shard, lease: lease, host)
+    func begin(_ backup: UInt64, _ content: BackupQuery.Content?, lease: Int) throws -> Answer {
+      let session = open(backup, content, in: shard, lease: lease, host)
       if session.captured == nil {
         if session.heldUntil > host.reactor.now, host.hasEntriesInFlight(in: shard) {
           return (.pending, [])
         }
         capture(machine, context, into: session, host)
       }
-      let capture = BackupQuery.Capture(id: session.id, cut: session.captured!.cut)
-      return (.done, try StateCodec.codable().encode(capture))
+      return (.done, try StateCodec.codable().encode(session.captured!.capture))
+    }
+    switch query {
+    case .probe: return (.done, [])
+    case .capture(let backup, let lease): return try begin(backup, nil, lease: lease)
+    case .captureForArchive(let backup, let lease, let content):
+      return try begin(backup, content, lease: lease)
+    case .commands(let position):
+      guard let source = machine.state as? any ArchiveSource,
+        source.archivePosition?.history == position.history,
+        let commands = source.commands(
+          after: position.count, byteCountTarget: Self.commandBytesTarget)
+      else { return (.gone, []) }
+      return (.done, try StateCodec.codable().encode(commands))
     case .confirm(let id):
       guard let session = use(id) else { return (.gone, []) }
       session.heldUntil = host.reactor.now
@@ -95,10 +108,14 @@ package final class BackupSource {
   }
 
   /// A query that is sent again does not prolong the hold.
-  private func open(_ backup: UInt64, in shard: UInt32, lease: Int, _ host: ReplicaHost) -> Session
-  {
+  private func open(
+    _ backup: UInt64, _ content: BackupQuery.Content?, in shard: UInt32, lease: Int,
+    _ host: ReplicaHost
+  ) -> Session {
     if let session = sessions[shard]?.first(where: { $0.backup == backup }) { return session }
-    let session = Session(backup, lease: lease, on: host.reactor)
+    let session = Session(backup, content, lease: lease, on: host.reactor)
+    // An archiver makes one every second, and these must not displace the others.
+    if content == .mark { sessions[shard]?.removeAll { $0.content == .mark } }
     sessions[shard] = sessions[shard, default: []].suffix(Self.sessionsMax - 1) + [session]
     updateHold(of: shard, host)
     scheduleExpiry(on: host.reactor)
@@ -119,7 +136,21 @@ package final class BackupSource {
       cluster: host.configuration.cluster, stateType: actors == nil ? "\(State.self)" : nil,
       appVersion: machine.appVersion, time: context.time, slot: context.slot,
       round: host.ballot(leading: context.group)?.round ?? 0)
-    session.captured = (cut, machine.changeCount)
+    let source = session.content == nil ? nil : machine.state as? any ArchiveSource
+    session.captured = (
+      .init(id: session.id, cut: cut, position: source?.archivePosition), machine.changeCount
+    )
+    if session.content == .mark { return }
+    if let source {
+      let snapshot = machine.snapshot() as! any DetachedSnapshot
+      session.encoder = { sink in
+        try snapshot.forEachPart(byteCountTarget: PartStream.partBytes) {
+          try sink([BasePart.snapshot.rawValue] + $0)
+        }
+        try source.exportRuns { try sink([BasePart.runs.rawValue] + $0) }
+      }
+      return
+    }
     guard let actors else {
       let snapshot = machine.snapshot() as! any DetachedSnapshot
       session.encoder = { try snapshot.forEachPart(byteCountTarget: PartStream.partBytes, $0) }

@@ -9,6 +9,8 @@ struct CutAttempt: Codable {
   let backup: UInt64
   /// In milliseconds.
   let lease: Int
+  /// `nil` for a backup.
+  var content: BackupQuery.Content?
 
   /// `nil` if a shard has changed, or has another leader.
   func run(_ leaders: ShardLeaders, skipsConfirmation: Bool = false) async throws -> [BackupQuery
@@ -23,7 +25,10 @@ struct CutAttempt: Codable {
   }
 
   private func capture(_ leaders: ShardLeaders, lease: Int) async throws -> [BackupQuery.Capture]? {
-    try await leaders.askAll { _ in .capture(backup: backup, lease: lease) }?
+    let query: BackupQuery =
+      content.map { .captureForArchive(backup: backup, lease: lease, content: $0) }
+      ?? .capture(backup: backup, lease: lease)
+    return try await leaders.askAll { _ in query }?
       .map { try StateCodec.codable().decode($0) }
   }
 }

@@ -9,6 +9,7 @@ package enum NodeService: UInt8, Sendable {
   case status = 16
   case backup = 17
   case actors = 18
+  case archive = 19
 }
 
 /// What an app's node serves on its peer port, besides commands and queries.

@@ -9,6 +9,12 @@ public struct BackupProgress: Sendable, Hashable {
   public let shardCount: Int
   /// The bytes that are copied.
   public let byteCount: Int
+
+  package init(completedShards: Int, shardCount: Int, byteCount: Int) {
+    self.completedShards = completedShards
+    self.shardCount = shardCount
+    self.byteCount = byteCount
+  }
 }
 
 extension BackupCoordinator {

@@ -12,8 +12,11 @@ extension Sharded {
   public func backUp(to folder: String, progress: (@Sendable (BackupProgress) -> Void)? = nil)
     async throws(ReplicationError)
   {
-    try await BackupCoordinator(sinks, shardCount: shards.count)
-      .backUp(to: folder, reporting: progress)
+    try await backupCoordinator.backUp(to: folder, reporting: progress)
+  }
+
+  package var backupCoordinator: BackupCoordinator {
+    BackupCoordinator(sinks, shardCount: shards.count)
   }
 
   /// Like ``start(_:shards:replicationFactor:_:)``, but a new cluster begins with a backup. Give every

@@ -18,6 +18,8 @@ struct RunInfo: Hashable, Sendable {
   /// Seeds the checksums, so that a block of another run does not pass.
   var salt: UInt64 { first &* 0x9E37_79B9_7F4A_7C15 ^ last << 36 }
 
+  static let encodedByteCount = 6 * 8 + 1
+
   func append(to output: inout Reply) {
     for number in [first, last, chain, time, UInt64(indexOffset), UInt64(byteCount)] {
       output.append(littleEndian: number)

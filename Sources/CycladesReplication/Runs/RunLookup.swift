@@ -1,5 +1,5 @@
 /// The search for one key, from the newest run to the oldest.
-package struct RunLookup: Sendable {
+package struct RunLookup: RunSearch {
   /// The newest whole value; `nil` if there is none, or the key was deleted.
   package private(set) var value: SmallBytes?
   /// When that expires.
@@ -25,8 +25,7 @@ package struct RunLookup: Sendable {
     do { return try nextRead() == nil } catch { return false }
   }
 
-  /// Searches what is in memory, and returns the block to read next; `nil` at the end.
-  mutating func nextRead() throws(RunError) -> (run: Run, range: Range<Int>)? {
+  package mutating func nextRead() throws(RunError) -> BlockRead? {
     while let run = runs.last {
       let index = try run.index()
       guard index.mayContain(hash: hash) else {
@@ -34,14 +33,13 @@ package struct RunLookup: Sendable {
         continue
       }
       let range = index.range(of: index.block(for: key))
-      guard let image = run.image else { return (run, range) }
+      guard let image = run.image else { return BlockRead(run: run, range: range) }
       try search(image.rawSpan.extracting(range), at: range.lowerBound)
     }
     return nil
   }
 
-  /// Takes the block that `nextRead` has asked for.
-  mutating func take(_ block: RawSpan, at offset: Int) throws(RunError) {
+  package mutating func take(_ block: RawSpan, at offset: Int) throws(RunError) {
     readCount += 1
     try search(block, at: offset)
   }
@@ -62,12 +60,5 @@ package struct RunLookup: Sendable {
     }
     guard isIntact else { throw run.fail("a block has a wrong checksum") }
     runs = isSettled ? [] : runs.dropLast()
-  }
-
-  /// Reads the rest, and blocks meanwhile.
-  package mutating func finish() throws {
-    while let (run, range) = try nextRead() {
-      try run.read(range) { try take($0, at: range.lowerBound) }
-    }
   }
 }

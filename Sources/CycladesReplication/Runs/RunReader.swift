@@ -22,8 +22,8 @@ package final class RunReader {
   /// - Parameters:
   ///   - decode: Takes the finished lookup, on any thread.
   ///   - done: Called on the reactor, perhaps before this returns.
-  package func finish<Value: Sendable>(
-    _ lookup: RunLookup, decode: @escaping @Sendable (RunLookup) -> Value,
+  package func finish<Search: RunSearch, Value: Sendable>(
+    _ lookup: Search, decode: @escaping @Sendable (Search) -> Value,
     done: @escaping (Result<Value, RunError>) -> Void
   ) {
     let read = Read(lookup, self, decode, done)
@@ -49,15 +49,15 @@ package final class RunReader {
     isStarting = false
   }
 
-  private final class Read<Value: Sendable>: FileCompletion {
-    private var lookup: RunLookup
+  private final class Read<Search: RunSearch, Value: Sendable>: FileCompletion {
+    private var lookup: Search
     private let reader: RunReader
-    private let decode: @Sendable (RunLookup) -> Value
+    private let decode: @Sendable (Search) -> Value
     private let done: (Result<Value, RunError>) -> Void
     private var pending: (run: Run, range: Range<Int>, descriptor: Int32)?
 
     init(
-      _ lookup: RunLookup, _ reader: RunReader, _ decode: @escaping @Sendable (RunLookup) -> Value,
+      _ lookup: Search, _ reader: RunReader, _ decode: @escaping @Sendable (Search) -> Value,
       _ done: @escaping (Result<Value, RunError>) -> Void
     ) {
       self.lookup = lookup
@@ -70,7 +70,8 @@ package final class RunReader {
 
     func advance() {
       do throws(RunError) {
-        guard let (run, range) = try lookup.nextRead() else { return end(.success(decode(lookup))) }
+        guard let next = try lookup.nextRead() else { return end(.success(decode(lookup))) }
+        let (run, range) = (next.run, next.range)
         if range.count > RunReader.blockBytesMax { return finishOnThread() }
         let descriptor: Int32
         do { descriptor = try Files.open(run.path ?? "", O_RDONLY) } catch {

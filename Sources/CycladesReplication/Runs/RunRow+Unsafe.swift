@@ -51,7 +51,38 @@ extension cyc_run_row {
   }
 }
 
+extension RawSpan {
+  /// Compares keys as runs sort them.
+  package func precedes(key other: RawSpan) -> Bool {
+    unsafe withUnsafeBytes { own in
+      unsafe other.withUnsafeBytes {
+        unsafe cyc_run_compare(own.baseAddress, own.count, $0.baseAddress, $0.count) < 0
+      }
+    }
+  }
+}
+
 enum RunBlock {
+  /// Passes the keys from `lower` on that precede `upper`; false if the block is damaged.
+  static func forEachKey(
+    from lower: [UInt8], before upper: [UInt8], in block: RawSpan, at offset: Int, of info: RunInfo,
+    _ body: (RawSpan, RowKind) -> Void
+  ) -> Bool {
+    unsafe block.withUnsafeBytes { block in
+      let rows = unsafe block.baseAddress?.assumingMemoryBound(to: UInt8.self)
+      let size = unsafe cyc_run_block_open(rows, block.count, UInt64(offset), info.salt)
+      var position = unsafe cyc_run_row_seek(rows, size, lower, lower.count)
+      var row = unsafe cyc_run_row()
+      while unsafe cyc_run_row_next(rows, size, &position, &row),
+        unsafe cyc_run_compare(row.key, row.key_size, upper, upper.count) < 0
+      {
+        let kind = unsafe row.rowKind
+        unsafe row.withSpans { key, _ in body(key, kind) }
+      }
+      return size > 0
+    }
+  }
+
   /// Passes the row of a key, if the block has one; false if the block is damaged.
   static func find(
     _ key: [UInt8], in block: RawSpan, at offset: Int, of info: RunInfo,

@@ -305,6 +305,11 @@ private final class Bank: @unchecked Sendable {
 private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   if bug == .concurrentKeyRunsTwice { return try RepeatedSales.simulate(seed: seed, bug: bug) }
   if bug == .lateClaim { return try DrainSimulation.simulate(seed: seed, bug: bug) }
+  if bug == .lostWakeUp { return try WatchSimulation.simulate(seed: seed, bug: bug) }
+  if bug == .twoOwners || bug == .staleIndexRow {
+    return try IndexSimulation.simulate(seed: seed, bug: bug)
+  }
+  if bug == .cutByLogTime { return try ArchiveSimulation.simulate(seed: seed, bug: bug) }
   if bug == .keyHasOneName || bug == .restartIsRefused {
     return try RolloutSimulation.simulate(seed: seed, bug: bug)
   }
@@ -334,41 +339,65 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   /// `CYCLADES_ACTOR_SEEDS` is the number of seeds, or as `FIRST-LAST` selects some.
   private static let bounds = (ProcessInfo.processInfo.environment["CYCLADES_ACTOR_SEEDS"] ?? "2")
     .split(separator: "-").compactMap { UInt64($0) }
+  private static let seeds = (bounds.count > 1 ? bounds[0] : 1)...(bounds.last ?? 1)
 
   @Test(
     "money, messages and timers are exact and make progress under faults, and each actor is linearizable"
   )
   func transfers() {
-    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+    for seed in Self.seeds {
       do { try simulate(seed: seed) } catch { Issue.record(error) }
     }
   }
 
   @Test("a call that is repeated through several nodes takes effect once")
   func repeatedCalls() {
-    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+    for seed in Self.seeds {
       do { try RepeatedSales.simulate(seed: seed) } catch { Issue.record(error) }
     }
   }
 
   @Test("a rollout with rollbacks repeats no request, refuses no node, and raises the app version")
   func rollouts() {
-    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+    for seed in Self.seeds {
       do { try RolloutSimulation.simulate(seed: seed) } catch { Issue.record(error) }
     }
   }
 
   @Test("deploys, joins and leaves repeat no method and fail no call")
   func drains() {
-    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+    for seed in Self.seeds {
       do { try DrainSimulation.simulate(seed: seed) } catch { Issue.record(error) }
     }
   }
 
   @Test("states and idempotency keys stay exact in runs that are merged, moved and damaged")
   func storage() {
-    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+    for seed in Self.seeds {
       do { try StorageSimulation.simulate(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
+  @Test("watchers get each line once, and never a stale value for long")
+  func watches() {
+    for seed in Self.seeds {
+      do { try WatchSimulation.simulate(seed: seed) } catch { Issue.record(error, "seed \(seed)") }
+    }
+  }
+
+  @Test("queries agree with a model, and no unique value has two owners")
+  func indexes() {
+    for seed in Self.seeds {
+      do { try IndexSimulation.simulate(seed: seed) } catch { Issue.record(error, "seed \(seed)") }
+    }
+  }
+
+  @Test("every mark of an archive restores exactly")
+  func archives() {
+    for seed in Self.seeds {
+      do { try ArchiveSimulation.simulate(seed: seed) } catch {
+        Issue.record(error, "seed \(seed)")
+      }
     }
   }
 
@@ -384,6 +413,7 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   private static let knownSeeds: [ActorBug: UInt64] = [
     .staleCommit: 15, .staleRead: 152, .retryRunsTwice: 3, .timeoutRestartsShard: 5,
     .forgetsOutbox: 3, .repliesBeforeCommit: 2, .runDeletedEarly: 3, .damageIsAbsence: 13,
+    .lateClaim: 30,
   ]
 
   @Test("planted bugs are found", arguments: ActorBug.allCases)

@@ -65,7 +65,11 @@ struct ReleaseReader: Sendable {
   }
 
   func problem(withType name: String) -> ReleaseProblem? {
-    types[name] == nil && !options.retiredTypes.contains(name) ? .unknownType(name) : nil
+    types[name] == nil && !needsNoCode(name) ? .unknownType(name) : nil
+  }
+
+  private func needsNoCode(_ type: String) -> Bool {
+    type == UniqueClaim.typeName || options.retiredTypes.contains(type)
   }
 
   /// `nil` also for an unknown type.
@@ -81,7 +85,7 @@ struct ReleaseReader: Sendable {
   nonisolated(nonsending) func problem(withTimer name: String, _ message: Envelope) async
     -> ReleaseProblem?
   {
-    guard options.checksTimers, !options.retiredTypes.contains(message.actor.type) else {
+    guard options.checksTimers, !needsNoCode(message.actor.type) else {
       return nil
     }
     guard let type = types[message.actor.type] else {

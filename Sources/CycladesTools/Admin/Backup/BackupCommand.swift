@@ -19,7 +19,9 @@ package struct BackupCommand: AsyncParsableCommand {
 
       Use 'cyclades restore' to load the backup into a new cluster of any size.
 
-      With --app, it backs up a Swift app, which restores the backup with `restoringFrom`.
+      With --app, it backs up a Swift app, which restores the backup with `restoringFrom`. \
+      With --follow too, it archives the app's actors until it is interrupted, so that \
+      `ActorCluster.makeBackup` can restore any second.
       """)
 
   @Option(
@@ -42,6 +44,12 @@ package struct BackupCommand: AsyncParsableCommand {
 
   @OptionGroup var app: AppConnection
 
+  @Flag(help: "Keep a continuous archive of an app's actors. --output may have an earlier one.")
+  var follow = false
+
+  @Option(help: ArgumentHelp("How far back --follow keeps times. (default: 30)", valueName: "days"))
+  var keepDays: Double?
+
   @Flag(help: "Print the result as JSON.")
   var json = false
 
@@ -53,13 +61,19 @@ package struct BackupCommand: AsyncParsableCommand {
   }
 
   func validate() throws {
+    if follow, app.app == nil { throw ValidationError("--follow is for the actors of an --app") }
+    if let keepDays, !follow || !(0.0001...100_000).contains(keepDays) {
+      throw ValidationError("--keep-days needs --follow, and a number from 0.0001 to 100000")
+    }
     if shardByShard, app.app != nil {
       throw ValidationError("--shard-by-shard is not for apps, whose backups need only the leaders")
     }
   }
 
   func run() async throws {
-    if let link = try await app.open(connect) { return try await backUpApp(through: link) }
+    if let link = try await app.open(connect) {
+      return try await follow ? archiveApp(through: link) : backUpApp(through: link)
+    }
     let time = Stopwatch()
     let address = try parsed(connect, "connect")
     let cluster = try await ShardExport(through: address)

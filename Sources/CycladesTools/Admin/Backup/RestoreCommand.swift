@@ -31,7 +31,7 @@ package struct RestoreCommand: AsyncParsableCommand {
       """, valueName: "dir"))
   var input: [String]
 
-  @Flag(help: "Only verify the backup. Needs no cluster.")
+  @Flag(help: "Only verify the backup, or an archive and list its times. Needs no cluster.")
   var check = false
 
   @Flag(help: "Print the backup as Redis commands, for 'redis-cli --pipe'.")
@@ -43,7 +43,14 @@ package struct RestoreCommand: AsyncParsableCommand {
       valueName: "dir"))
   var output: String?
 
+  @Option(
+    help: ArgumentHelp(
+      "With the archive of an app and --output: copy what this time needs, and not the latest.",
+      valueName: "time"))
+  var at: String?
+
   func validate() throws {
+    if at != nil, output == nil { throw ValidationError("--at needs --output") }
     if let output, output.contains("://") || connect != nil || check || commands {
       throw ValidationError("--output is a folder, and excludes --connect, --commands and --check")
     }
@@ -66,6 +73,8 @@ package struct RestoreCommand: AsyncParsableCommand {
         _exit(128 + number)
       }
     }
+    if try fetchArchive(remotes[0], to: target) { return }
+    if at != nil { throw CommandFailure("--at is for an archive, which \(input[0]) is not") }
     let folders = try zip(remotes, input).map { try $0?.download() ?? BackupFolder(path: $1) }
     if target != nil || folders[0].directory.has(BackupDirectory.appManifest) {
       return try fetchApp(folders[0].directory, to: target)

@@ -8,7 +8,7 @@ import Glibc
 /// It passes through a temporary folder. So a slow upload does not make the cluster hold its
 /// snapshots, and a restore writes exactly the bytes that it has verified.
 struct S3Backup: Sendable {
-  private let url: String
+  let url: String
   private let staging: StagingFolder
 
   var localPath: String { staging.url.path + "/backup" }

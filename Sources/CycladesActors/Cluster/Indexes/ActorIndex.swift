@@ -1,0 +1,152 @@
+import CycladesState
+
+/// An ``ActorIndex`` of any values, for ``DurableActor/indexes``.
+public protocol AnyActorIndex: Sendable {
+  /// Unique among the indexes of its actor type.
+  var name: String { get }
+}
+
+/// Finds the stored actors of a type by a value of their state, with
+/// ``ActorCluster/keys(where:is:)`` and ``ActorCluster/keys(where:in:descending:)``.
+///
+/// ```swift
+/// distributed actor User: DurableActor {
+///   typealias ActorSystem = ActorCluster
+///   struct State: Codable { var email: String? }
+///   static let email = ActorIndex<User, String>("email", unique: true) { $0.email }
+///   static let indexes: [any AnyActorIndex] = [email]
+///   var state = State()
+///   distributed func setEmail(_ email: String) { state.email = email }
+/// }
+/// ```
+///
+/// An index commits with the state. One that a release adds is filled in the background.
+public struct ActorIndex<Actor: DurableActor, Value: IndexValue>: AnyActorIndex {
+  /// Unique among the indexes of its actor type.
+  public let name: String
+  let id: IndexID
+  /// `nil` if the app has conformed a type of its own.
+  let coding: SortableCoding<Value>?
+  private let value: @Sendable (Actor.State) -> Value?
+
+  /// Declares an index, which must also be listed in ``DurableActor/indexes``.
+  ///
+  /// - Parameters:
+  ///   - name: Is stored. Choose a new one whenever `value` gives other results for the same states.
+  ///   - unique: Whether a method fails with `duplicateValue` if another actor has its new value.
+  ///   - value: Depends only on the state; `nil` leaves the actor out. A string has at most 1,024 bytes.
+  public init(
+    _ name: String, unique: Bool = false, _ value: @escaping @Sendable (Actor.State) -> Value?
+  ) {
+    self.name = name
+    self.value = value
+    coding = (Value.self as? any SortableValue.Type).map { SortableCoding($0) }
+    id = IndexID(type: Actor.typeName, name: name, kind: coding?.kind ?? "", isUnique: unique)
+  }
+}
+
+struct SortableCoding<Value>: Sendable {
+  let kind: String
+  let append: @Sendable (Value, inout Reply) -> Void
+  let read: @Sendable (inout ByteReader) -> Value?
+
+  /// - Parameter type: `Value` itself.
+  fileprivate init<Same: SortableValue>(_ type: Same.Type) {
+    kind = Same.kind
+    append = { ($0 as! Same).appendSortable(to: &$1) }
+    read = { Same(sortable: &$0).map { $0 as! Value } }
+  }
+}
+
+private protocol DefinedIndex {
+  /// An `IndexDefinitions.Definition` for the state of its actor.
+  func definition(for actor: Any.Type) -> Any?
+}
+
+extension ActorIndex: DefinedIndex {
+  fileprivate func definition(for actor: Any.Type) -> Any? {
+    guard actor == Actor.self, let coding else { return nil }
+    return IndexDefinitions<Actor>.Definition(index: .init(id: id, name: name)) { state, output in
+      guard let value = value(state) else { return }
+      let start = output.beginSized()
+      output.append(littleEndian: id.rawValue)
+      coding.append(value, &output)
+      output.endSized(at: start)
+    }
+  }
+}
+
+/// The indexes of one type of actor.
+struct IndexDefinitions<Actor: DurableActor>: Sendable {
+  fileprivate struct Definition: Sendable {
+    let index: IndexCatalog.Index
+    let append: @Sendable (Actor.State, inout Reply) -> Void
+  }
+
+  /// Sorted by ID.
+  private let all: [Definition]
+  /// What is wrong with the declarations, as a predicate of the type.
+  let problem: String?
+
+  private static var countMax: Int { 32 }
+  private static var stringBytesMax: Int { 1024 }
+
+  init() {
+    let declared = Actor.indexes
+    let found = declared.map {
+      ($0 as? any DefinedIndex)?.definition(for: Actor.self) as? Definition
+    }
+    all = found.compactMap(\.self).sorted { $0.index.id < $1.index.id }
+    if let foreign = found.firstIndex(where: { $0 == nil }) {
+      problem =
+        "lists the index \"\(declared[foreign].name)\", which is of another actor type, or of values "
+        + "that are not supported"
+    } else if Set(declared.map(\.name)).count < declared.count {
+      problem = "has two indexes of the same name"
+    } else if declared.count > Self.countMax
+      || declared.contains(where: { $0.name.utf8.count > 255 })
+    {
+      problem = "may have at most \(Self.countMax) indexes, whose names have at most 255 bytes"
+    } else {
+      problem = nil
+    }
+  }
+
+  var isEmpty: Bool { all.isEmpty }
+  var indexes: [IndexCatalog.Index] { all.map(\.index) }
+
+  /// The entries of a state, which are not checked yet.
+  func values(of state: Actor.State) -> IndexEntries {
+    var output = Reply()
+    output.reserve(64)
+    for definition in all { definition.append(state, &output) }
+    return IndexEntries(bytes: SmallBytes(output.bytes))
+  }
+
+  /// Throws for a value that cannot be indexed.
+  func check(_ entries: IndexEntries, of actor: ActorAddress) throws(ActorError) {
+    var error: ActorError?
+    entries.forEach { entry in
+      // Without the ID, and the end of a string.
+      let byteCount = entry.byteCount - 10
+      guard entry.byteCount == 8 || byteCount > Self.stringBytesMax else { return }
+      let id = IndexID(of: entry)
+      let subject = "its value for the index \"\(all.first { $0.index.id == id }!.index.name)\""
+      error =
+        byteCount < 0
+        ? ActorError(.coding, actor, .notDone, "\(subject) is NaN, which has no order")
+        : ActorError(
+          .tooLarge, actor, .notDone,
+          "\(subject) has \(byteCount) bytes, above the limit of 1,024; index a prefix or a hash")
+    }
+    if let error { throw error }
+  }
+}
+
+extension IndexEntries {
+  func filter(_ isKept: (RawSpan) -> Bool) -> IndexEntries {
+    var output = Reply()
+    forEach { if isKept($0) { output.append(sized: $0) } }
+    return IndexEntries(bytes: SmallBytes(output.bytes))
+  }
+}

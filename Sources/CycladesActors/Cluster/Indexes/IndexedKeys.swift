@@ -1,0 +1,273 @@
+import CycladesReplication
+import CycladesState
+import FoundationEssentials
+import HeapModule
+
+/// The keys of the actors that an ``ActorIndex`` has in a range, in the order of their values, and for
+/// equal values in that of their keys.
+///
+/// Each shard is read linearizably, but not all at one instant. So an actor whose value changes during the
+/// query may be missed, or come twice.
+public struct IndexedKeys<Value: IndexValue>: AsyncSequence, Sendable {
+  /// Some results of a query.
+  public struct Page: Sendable {
+    /// The key of each actor, with its value.
+    public let entries: [(key: String, value: Value)]
+    /// What continues the query, on any node or client; `nil` at the end. It is safe in a URL, and
+    /// reveals the last entry.
+    public let next: String?
+  }
+
+  fileprivate let cluster: ActorCluster
+  fileprivate let type: String
+  fileprivate let name: String
+  fileprivate let index: IndexID
+  /// Or why the query cannot be made.
+  fileprivate let plan: Result<(range: KeyRange, coding: SortableCoding<Value>), ActorError>
+
+  /// Begins the query.
+  public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(query: self) }
+
+  /// Fetches pages from the shards as it needs them. After an error, it tries that page again.
+  public struct AsyncIterator: AsyncIteratorProtocol {
+    fileprivate let query: IndexedKeys
+    fileprivate var merge: IndexMerge?
+
+    /// The next key, or `nil` at the end.
+    public mutating func next() async throws -> String? {
+      if merge == nil { merge = query.merge(try query.plan.get().range, countEstimate: 256) }
+      return try await merge!.next().map { try query.entry(of: $0).key }
+    }
+  }
+
+  /// Returns up to `limit` entries with their values. Only the last page is shorter.
+  ///
+  /// - Parameters:
+  ///   - limit: Positive.
+  ///   - cursor: The ``Page/next`` of the previous page.
+  public func page(limit: Int, after cursor: String? = nil) async throws -> Page {
+    var range = try plan.get().range
+    guard limit > 0 else { throw misuse("the limit of a page must be positive") }
+    if let cursor { range.skip(through: try row(of: cursor)) }
+    var merge = merge(range, countEstimate: limit)
+    var entries: [(key: String, value: Value)] = []
+    var last: [UInt8] = []
+    while let row = try await merge.next() {
+      if entries.count == limit { return Page(entries: entries, next: Self.cursor(of: last)) }
+      entries.append(try entry(of: row))
+      last = row
+    }
+    return Page(entries: entries, next: nil)
+  }
+
+  private func merge(_ range: KeyRange, countEstimate: Int) -> IndexMerge {
+    let countMax = Swift.min(countEstimate, 1 << 20) * 2 / cluster.options.shards + 4
+    let request = IndexRequest(
+      type: ExactString(type), index: index, range: range, countMax: countMax)
+    return IndexMerge(request, name: name, in: cluster)
+  }
+
+  private var prefix: [UInt8] { Reply.bytes { appendRowPrefix(of: index, to: &$0) } }
+
+  private func entry(of row: [UInt8]) throws -> (key: String, value: Value) {
+    var input = ByteReader(row.rawSpan, at: RowKey.indexed.count + MemoryLayout<UInt64>.size)
+    guard let value = try plan.get().coding.read(&input) else {
+      throw ActorError(
+        .coding, ActorAddress(type: type, key: ""), .notDone,
+        "the index \"\(name)\" has a value that is no \(Value.self)")
+    }
+    return (String(decoding: row[input.offset...], as: UTF8.self), value)
+  }
+
+  private static func cursor(of row: [UInt8]) -> String {
+    row.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+  }
+
+  private func row(of cursor: String) throws -> [UInt8] {
+    let digits = cursor.unicodeScalars.compactMap { $0.isASCII ? Character($0).hexDigitValue : nil }
+    let row = stride(from: 1, to: digits.count, by: 2).map {
+      UInt8(digits[$0 - 1] << 4 | digits[$0])
+    }
+    guard 2 * row.count == cursor.utf8.count, row.starts(with: prefix) else {
+      throw misuse("the cursor is not that of a page of the index \"\(name)\"")
+    }
+    return row
+  }
+
+  private func misuse(_ reason: String) -> ActorError {
+    ActorError(.misuse, ActorAddress(type: type, key: ""), .notDone, reason)
+  }
+}
+
+private func appendRowPrefix(of index: IndexID, to output: inout Reply) {
+  output.append(contentsOf: RowKey.indexed)
+  output.append(littleEndian: index.rawValue)
+}
+
+/// Merges the pages of all shards. A row is passed on only when every shard has shown what follows it.
+private struct IndexMerge: Sendable {
+  private struct Head: Comparable {
+    let row: [UInt8]
+    let shard: Int
+
+    static func < (a: Self, b: Self) -> Bool { a.row.rawSpan.precedes(key: b.row.rawSpan) }
+  }
+
+  private let cluster: ActorCluster
+  private let name: String
+  private let isDescending: Bool
+  /// By shard: the rows after its head, and the request for more.
+  private var rows: [ArraySlice<[UInt8]>]
+  private var requests: [IndexRequest?]
+  private var heads = Heap<Head>()
+  /// The shards without a head.
+  private var starved: [Int]
+
+  /// A small index is filled within this time, so that a query right after a start does not fail.
+  private static let fillWaitMax = Duration.seconds(5)
+
+  init(_ request: IndexRequest, name: String, in cluster: ActorCluster) {
+    let shards = 0..<cluster.options.shards
+    self.cluster = cluster
+    self.name = name
+    isDescending = request.range.isDescending
+    rows = shards.map { _ in [] }
+    requests = shards.map { _ in request }
+    starved = Array(shards)
+  }
+
+  mutating func next() async throws -> [UInt8]? {
+    while case let due = starved.filter({ rows[$0].isEmpty && requests[$0] != nil }), !due.isEmpty {
+      for (shard, page) in try await fetch(due) {
+        rows[shard] = page.rows[...]
+        guard let rest = page.rest else {
+          requests[shard] = nil
+          continue
+        }
+        requests[shard]!.range = rest
+        requests[shard]!.countMax = min(2 * requests[shard]!.countMax, IndexRequest.countMax)
+      }
+    }
+    while let shard = starved.popLast() {
+      if let row = rows[shard].popFirst() { heads.insert(Head(row: row, shard: shard)) }
+    }
+    guard let head = isDescending ? heads.popMax() : heads.popMin() else { return nil }
+    starved.append(head.shard)
+    return head.row
+  }
+
+  private func fetch(_ shards: [Int]) async throws -> [(Int, IndexRequest.Page)] {
+    try await withThrowingTaskGroup { [cluster, name] group in
+      for shard in shards {
+        let request = requests[shard]!
+        group.addTask { (shard, try await Self.fetch(request, name: name, from: shard, cluster)) }
+      }
+      return try await group.reduce(into: []) { $0.append($1) }
+    }
+  }
+
+  private static func fetch(
+    _ request: IndexRequest, name: String, from shard: Int, _ cluster: ActorCluster
+  ) async throws -> IndexRequest.Page {
+    let call = Request(actor: .shard(shard), invocation: try request.invocation())
+    var waited = Duration.zero
+    while true {
+      do {
+        return try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true)
+      } catch let error as ActorError {
+        let isOld = error.code == .unknownMethod || error.code == .unknownActor
+        guard error.code == .indexIncomplete, waited < min(fillWaitMax, cluster.options.callTimeout)
+        else {
+          throw ActorError(
+            isOld ? .indexIncomplete : error.code, call.actor, .notDone,
+            "the index \"\(name)\" of \(request.type!.text) was not read: "
+              + (isOld
+                ? "its leader runs Cyclades 0.4.0 or earlier; upgrade all nodes" : error.message))
+        }
+        let pause = .milliseconds(10) + waited / 4
+        await cluster.tasks.sleep(pause)
+        waited += pause
+      }
+    }
+  }
+}
+
+extension ActorCluster {
+  /// The keys of the actors that have a value in an index. It activates none of them.
+  ///
+  /// A query needs every shard. It throws `indexIncomplete` while the index is being filled.
+  public func keys<Actor, Value>(where index: ActorIndex<Actor, Value>, is value: Value)
+    -> IndexedKeys<Value>
+  {
+    keys(index, from: value, to: value, includesEnd: true, descending: false)
+  }
+
+  /// The keys of the actors whose values are in a range, such as `100...` or `a..<b`. Strings are ordered
+  /// by their UTF-8 bytes.
+  public func keys<Actor, Value>(
+    where index: ActorIndex<Actor, Value>, in range: some RangeExpression<Value>,
+    descending: Bool = false
+  ) -> IndexedKeys<Value> {
+    var (lower, upper, includesEnd): (Value?, Value?, Bool) = (nil, nil, true)
+    var problem: String?
+    switch range {
+    case let range as Range<Value>:
+      (lower, upper, includesEnd) = (range.lowerBound, range.upperBound, false)
+    case let range as ClosedRange<Value>: (lower, upper) = (range.lowerBound, range.upperBound)
+    case let range as PartialRangeFrom<Value>: lower = range.lowerBound
+    case let range as PartialRangeThrough<Value>: upper = range.upperBound
+    case let range as PartialRangeUpTo<Value>: (upper, includesEnd) = (range.upperBound, false)
+    default: problem = "needs a range of the standard library"
+    }
+    return keys(
+      index, from: lower, to: upper, includesEnd: includesEnd, descending: descending,
+      problem: problem)
+  }
+
+  /// The keys of all actors that have a value in an index.
+  public func keys<Actor, Value>(
+    orderedBy index: ActorIndex<Actor, Value>, descending: Bool = false
+  )
+    -> IndexedKeys<Value>
+  {
+    keys(index, from: nil, to: nil, includesEnd: true, descending: descending)
+  }
+
+  private func keys<Actor, Value>(
+    _ index: ActorIndex<Actor, Value>, from lower: Value?, to upper: Value?, includesEnd: Bool,
+    descending: Bool, problem: String? = nil
+  ) -> IndexedKeys<Value> {
+    func plan() throws(ActorError) -> (range: KeyRange, coding: SortableCoding<Value>) {
+      func misuse(_ reason: String) -> ActorError {
+        ActorError(
+          .misuse, ActorAddress(type: Actor.typeName, key: ""), .notDone,
+          "a query of the index \"\(index.name)\" \(reason)")
+      }
+      if let problem { throw misuse(problem) }
+      guard let coding = index.coding,
+        types[Actor.self]?.indexes.contains(where: { $0.id == index.id }) == true
+      else {
+        throw misuse(
+          "needs its type in `actors`, and the index in `static let indexes: [any AnyActorIndex]`")
+      }
+      func bound(_ value: Value?) throws(ActorError) -> [UInt8] {
+        var output = Reply()
+        appendRowPrefix(of: index.id, to: &output)
+        guard let value else { return output.bytes }
+        let start = output.byteCount
+        coding.append(value, &output)
+        if output.byteCount == start { throw misuse("has NaN as a bound") }
+        // No stored value is that long, so this changes no comparison.
+        return Array(output.bytes.prefix(2 * ActorOptions.keyBytesMax))
+      }
+      // A key is UTF-8, which has no byte 255. A value begins with fewer than 17 of them.
+      let end: [UInt8] = includesEnd ? Array(repeating: 255, count: 17) : []
+      let range = KeyRange(
+        from: try bound(lower), before: try bound(upper) + end, isDescending: descending)
+      return (range, coding)
+    }
+    return IndexedKeys(
+      cluster: self, type: Actor.typeName, name: index.name, index: index.id,
+      plan: Result(catching: plan))
+  }
+}

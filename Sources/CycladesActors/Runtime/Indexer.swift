@@ -1,0 +1,195 @@
+import CycladesReplicated
+import CycladesReplication
+import CycladesState
+import CycladesTransport
+import Logging
+
+/// Logs the indexes of a leader's release, and fills them by visiting the shard's actors in their turns.
+final class Indexer {
+  /// One pass over the keys of a type.
+  private final class Pass {
+    /// What the log has. It stays before the first actor that has failed.
+    var fill: IndexCatalog.Fill
+    var keys: StateCursor?
+    var firstFailure: String?
+    var failureCount = 0
+    var isBusy = false
+    var resumesAt: Instant
+    var startedAt: Instant
+    /// Whether unique values are claimed even if their actor has their entries.
+    let reclaims: Bool
+
+    init(_ entry: IndexCatalog.Entry, _ fill: IndexCatalog.Fill, at now: Instant) {
+      self.fill = fill
+      reclaims = entry.incomplete.contains(where: \.id.isUnique)
+      startedAt = now
+      resumesAt = entry.incomplete.isEmpty ? now + Indexer.cleanupDelay : now
+    }
+  }
+
+  private enum Phase {
+    /// Until all nodes know cluster version 8.
+    case undeclared
+    /// For the commits of methods that began earlier, and so have no entries.
+    case awaitingJobs, awaitingCommit
+    case declared
+    case stopped
+  }
+
+  private let shard: UInt32
+  private let gate: OutputGate
+  private let scheduler: Scheduler
+  private let runtime: ActorRuntime
+  private var phase = Phase.undeclared
+  private var passes: [ExactString: Pass] = [:]
+
+  private static let pageCount = 256
+  /// The entries of a dropped index stay this long, because a rollout may bring it back.
+  private static let cleanupDelay = Duration.seconds(600)
+  /// A page that waits for a busy actor or another shard holds up the other shards this long.
+  private static let pageWaitMax = Duration.seconds(1)
+  /// The pause after a pass with failures, as a multiple of its duration.
+  private static let retryFactor = 10
+  private static let retryDelays = Duration.seconds(1)...Duration.seconds(30)
+
+  init(
+    _ shard: UInt32, _ state: ActorShard, _ gate: OutputGate, _ scheduler: Scheduler,
+    _ runtime: ActorRuntime
+  ) {
+    self.shard = shard
+    self.gate = gate
+    self.scheduler = scheduler
+    self.runtime = runtime
+    declare(state)
+  }
+
+  /// Whether a shard needs a leader for its indexes.
+  static func hasWork(_ state: ActorShard, _ runtime: ActorRuntime) -> Bool {
+    guard let catalog = state.indexes?.catalog else { return canBegin(state, runtime) }
+    return catalog.hasFills || !catalog.matches(runtime.indexes)
+  }
+
+  private static func canBegin(_ state: ActorShard, _ runtime: ActorRuntime) -> Bool {
+    !runtime.indexes.isEmpty && state.isUpgraded && runtime.access.runStatus != nil
+  }
+
+  func stop() {
+    phase = .stopped
+    passes = [:]
+  }
+
+  private func declare(_ state: ActorShard) {
+    guard state.indexes != nil || gate.isUpgraded && Self.canBegin(state, runtime) else { return }
+    let catalog = state.indexes?.catalog ?? IndexCatalog()
+    let isCurrent = catalog.matches(runtime.indexes)
+    if runtime.bug == .staleIndexRow, runtime.indexes.isEmpty { return }
+    if !isCurrent { log(.declare(runtime.indexes)) }
+    scheduler.maintainsIndexes = true
+    scheduler.isFillingIndexes = !isCurrent || catalog.hasFills
+    phase = scheduler.isFillingIndexes ? .awaitingJobs : .declared
+  }
+
+  private func log(_ change: IndexCatalog.Change) {
+    gate.append(
+      .catalog(change), byteCount: Reply.bytes(ActorCommand(.catalog(change)).append).count)
+  }
+
+  func tick(_ state: ActorShard) {
+    switch phase {
+    case .undeclared: declare(state)
+    case .awaitingJobs where scheduler.unindexedJobCount == 0:
+      phase = .awaitingCommit
+      gate.hold { [self] in if $0, phase == .awaitingCommit { phase = .declared } }
+    case .declared where scheduler.isFillingIndexes:
+      guard let catalog = state.indexes?.catalog else { return }
+      scheduler.isFillingIndexes = catalog.hasFills
+      for (type, entry) in catalog.types.sorted(by: { $0.key < $1.key }) {
+        guard let fill = entry.fill else { continue }
+        let pass = passes[type] ?? Pass(entry, fill, at: runtime.reactor.now)
+        passes[type] = pass
+        advance(pass, of: type, state)
+      }
+    default: break
+    }
+  }
+
+  private func advance(_ pass: Pass, of type: ExactString, _ state: ActorShard) {
+    let now = runtime.reactor.now
+    guard !pass.isBusy, now >= pass.resumesAt else { return }
+    if state.countByType[type.text] == nil { return finish(pass, of: type) }
+    guard now >= runtime.nextFillAt else { return }
+    runtime.nextFillAt = now + Self.pageWaitMax
+    pass.isBusy = true
+    if pass.keys == nil { pass.startedAt = now }
+    // An actor that is stored after this copy of the shard has its entries from its own commit.
+    runtime.reactor.offload("indexes") { [known = pass.keys, after = pass.fill.after] in
+      Result {
+        let keys =
+          try known
+          ?? state.stateCursor(
+            prefix: RowKey.states(ofType: type.text), after: after?.text, withValues: false)
+        var page: [ActorAddress] = []
+        while page.count < Self.pageCount, let (actor, _) = try keys.next() { page.append(actor) }
+        return (keys, page)
+      }
+    } done: { [self] result in
+      guard phase == .declared else { return }
+      guard case .success(let (keys, page)) = result else { return retry(pass) }
+      pass.keys = keys
+      visit(page, pass) { [self] in visited(page, pass, of: type) }
+    }
+  }
+
+  private func visit(_ page: [ActorAddress], _ pass: Pass, then done: @escaping () -> Void) {
+    if page.isEmpty { return done() }
+    var pendingCount = page.count
+    let invocation = IndexCall.visit(reclaims: pass.reclaims).invocation
+    for actor in page {
+      runtime.call(Request(actor: actor, invocation: invocation), on: shard) { [self] reply in
+        let result = reply.map(CallResult.init(decoding:)) ?? .failure(.timeout, "it is busy")
+        if !result.isValue {
+          pass.failureCount += 1
+          pass.firstFailure = pass.firstFailure ?? "\(actor): \(result.reason)"
+        }
+        pendingCount -= 1
+        if pendingCount == 0, phase == .declared { done() }
+      }
+    }
+  }
+
+  private func visited(_ page: [ActorAddress], _ pass: Pass, of type: ExactString) {
+    runtime.nextFillAt = runtime.reactor.now
+    pass.isBusy = false
+    let isLast = page.count < Self.pageCount
+    guard let failure = pass.firstFailure else {
+      if isLast { return finish(pass, of: type) }
+      pass.fill = .init(
+        after: ExactString(page.last!.key), visitedCount: pass.fill.visitedCount + page.count)
+      return log(.advance(type: type, pass.fill))
+    }
+    guard isLast else { return }
+    let others = pass.failureCount > 1 ? " (and \(pass.failureCount - 1) more)" : ""
+    if exchange(&pass.fill.problem, with: failure + others) != failure + others {
+      runtime.logger.warning("an index cannot be filled", metadata: ["cause": "\(failure)"])
+      log(.advance(type: type, pass.fill))
+    }
+    retry(pass)
+  }
+
+  private func retry(_ pass: Pass) {
+    let (now, delays) = (runtime.reactor.now, Self.retryDelays)
+    let duration = now - pass.startedAt
+    pass.resumesAt =
+      now + max(min(duration * Self.retryFactor, delays.upperBound), delays.lowerBound)
+    pass.keys = nil
+    pass.firstFailure = nil
+    pass.failureCount = 0
+    pass.isBusy = false
+  }
+
+  private func finish(_ pass: Pass, of type: ExactString) {
+    pass.isBusy = true
+    pass.keys = nil
+    log(.advance(type: type, nil))
+  }
+}

@@ -1,0 +1,137 @@
+import CycladesReplication
+import CycladesState
+
+/// The keys that were added to a set of sealed rows or removed from it, in order.
+///
+/// A copy shares the pages until they change. In a page, a row is a 16-bit size, the key, and a byte that
+/// is 1 for a removal.
+struct SortedChanges: Sendable {
+  /// None is empty.
+  private var pages: [[UInt8]] = []
+  private(set) var byteCount = 0
+
+  private static var pageBytesMax: Int { 1024 }
+
+  private static func keyRange(at row: Int, in page: [UInt8]) -> Range<Int> {
+    row + 2..<row + 2 + Int(page.rawSpan.littleEndianInteger(at: row, as: UInt16.self)!)
+  }
+
+  /// The only page that may have a key.
+  private func page(for key: RawSpan) -> Int {
+    var (low, high) = (0, pages.count)
+    while high - low > 1 {
+      let middle = (low + high) / 2
+      let page = pages[middle]
+      if key.precedes(key: page.rawSpan.extracting(Self.keyRange(at: 0, in: page))) {
+        high = middle
+      } else {
+        low = middle
+      }
+    }
+    return low
+  }
+
+  /// The first row of a page whose key does not precede this one.
+  private static func seek(_ key: RawSpan, in page: [UInt8]) -> (row: Int, match: Range<Int>?) {
+    var row = 0
+    while row < page.count {
+      let range = keyRange(at: row, in: page)
+      let own = page.rawSpan.extracting(range)
+      if !own.precedes(key: key) { return (row, own.hasSameBytes(as: key) ? range : nil) }
+      row = range.upperBound + 1
+    }
+    return (row, nil)
+  }
+
+  /// Additions and removals of a key must alternate, and so cancel out.
+  mutating func record(_ key: RawSpan, isRemoval: Bool) {
+    if pages.isEmpty { pages = [[]] }
+    let index = page(for: key)
+    let (row, match) = Self.seek(key, in: pages[index])
+    let size = key.byteCount + 3
+    if let match {
+      guard (pages[index][match.upperBound] == 1) != isRemoval else { return }
+      pages[index].removeSubrange(row..<row + size)
+      byteCount -= size
+      if pages[index].isEmpty { pages.remove(at: index) }
+      return
+    }
+    pages[index].insert(contentsOf: repeatElement(isRemoval ? 1 : 0, count: size), at: row)
+    do {
+      var bytes = pages[index].mutableSpan
+      bytes[row] = UInt8(truncatingIfNeeded: key.byteCount)
+      bytes[row + 1] = UInt8(key.byteCount >> 8)
+      for offset in 0..<key.byteCount {
+        bytes[row + 2 + offset] = key.littleEndianInteger(at: offset, as: UInt8.self)!
+      }
+    }
+    byteCount += size
+    if pages[index].count > Self.pageBytesMax { split(index) }
+  }
+
+  private mutating func split(_ index: Int) {
+    let page = pages[index]
+    var row = 0
+    while case let next = Self.keyRange(at: row, in: page).upperBound + 1,
+      row < page.count / 2, next < page.count
+    {
+      row = next
+    }
+    guard row > 0 else { return }
+    pages[index] = Array(page[..<row])
+    pages.insert(Array(page[row...]), at: index + 1)
+  }
+
+  private static func forEachRow(of page: [UInt8], _ body: (RawSpan, _ isRemoval: Bool) -> Void) {
+    var row = 0
+    while row < page.count {
+      let range = keyRange(at: row, in: page)
+      body(page.rawSpan.extracting(range), page[range.upperBound] == 1)
+      row = range.upperBound + 1
+    }
+  }
+
+  func forEach(_ body: (RawSpan, _ isRemoval: Bool) -> Void) {
+    for page in pages { Self.forEachRow(of: page, body) }
+  }
+
+  /// The first rows of a range in the order of its scan: all, or at least `countMin`.
+  func rows(in range: KeyRange, countMin: Int) -> (rows: [RunRange.Row], hasMore: Bool) {
+    if pages.isEmpty || range.isEmpty { return ([], false) }
+    var indices = page(for: range.lower.rawSpan)..<page(for: range.upper.rawSpan) + 1
+    var rows: [RunRange.Row] = []
+    while rows.count < countMin, let index = range.isDescending ? indices.last : indices.first {
+      indices = range.isDescending ? indices.dropLast() : indices.dropFirst()
+      let start = rows.count
+      Self.forEachRow(of: pages[index]) { key, isRemoval in
+        if !key.precedes(key: range.lower.rawSpan), key.precedes(key: range.upper.rawSpan) {
+          rows.append(([UInt8](copying: key), isRemoval))
+        }
+      }
+      if range.isDescending { rows[start...].reverse() }
+    }
+    return (rows, !indices.isEmpty)
+  }
+}
+
+// As the rows of all pages, because replicas may have split them differently.
+extension SortedChanges: Codable {
+  init(from decoder: any Decoder) throws {
+    try decoder.singleValueContainer().decode(SmallBytes.self).withBytes { bytes in
+      var input = ByteReader(bytes)
+      while let size = input.read(UInt16.self) {
+        guard let key = input.readSpan(byteCount: Int(size)), let flag = input.read(UInt8.self)
+        else { throw FastDecoder.mismatch }
+        record(key, isRemoval: flag == 1)
+      }
+    }
+  }
+
+  func encode(to encoder: any Encoder) throws {
+    var all: [UInt8] = []
+    all.reserveCapacity(byteCount)
+    for page in pages { all += page }
+    var container = encoder.singleValueContainer()
+    try container.encode(SmallBytes(all))
+  }
+}

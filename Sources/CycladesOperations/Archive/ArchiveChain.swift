@@ -1,0 +1,79 @@
+import CycladesReplication
+import CycladesTransport
+
+/// A chain that an archiver is writing. Unchecked: only `copy` is used by another task.
+final class ArchiveChain: @unchecked Sendable {
+  let name: String
+  let startedAt: UInt64
+  private let store: any ArchiveStore
+  private var segmentCount: UInt64 = 0
+  private var checksum: UInt64
+  private var logByteCount = 0
+  /// Set when the copy of the base has ended: to its size, or to `nil` if a capture was lost.
+  let copy = Lock<Result<Int?, any Error>?>(nil)
+
+  /// A small cluster is not copied again for each few writes.
+  private static let logBytesMin = 64 << 20
+  private static let ageMaxMilliseconds: UInt64 = 86_400_000
+
+  /// - Parameter id: That of the base.
+  init(at time: UInt64, id: UInt64, in store: any ArchiveStore) {
+    name = ArchiveFormat.chainName(at: time)
+    startedAt = time
+    checksum = id
+    self.store = store
+  }
+
+  /// Whether a replay would take longer than a new base, or the chain could not expire in time.
+  func needsSuccessor(at time: UInt64, retention: UInt64) -> Bool {
+    guard case .success(let baseByteCount?) = copy.withLock({ $0 }) else { return false }
+    return logByteCount > max(baseByteCount, Self.logBytesMin)
+      || time > startedAt + min(retention, Self.ageMaxMilliseconds)
+  }
+
+  /// It blocks.
+  func append(_ commands: [Int: ArchivedCommands], mark: ArchiveFormat.Mark?) throws {
+    let file = try ArchiveFormat.encode(
+      ArchiveFormat.Segment(previous: checksum, commands: commands, mark: mark))
+    let segment = ArchiveFormat.segmentName(segmentCount, markedAt: mark?.time ?? 0)
+    try store.write(file.bytes, to: "\(name)/\(segment)")
+    segmentCount += 1
+    checksum = file.checksum
+    logByteCount += file.bytes.count
+  }
+}
+
+extension ArchiveStore {
+  /// Makes an empty store the archive of a cluster, and throws if it has anything else.
+  func claim(for cluster: String) throws {
+    try create()
+    let (names, file) = (try names(in: nil), ArchiveFormat.headerName)
+    guard names.contains(file) else {
+      // A crash may have left the header's temporary file.
+      guard names.allSatisfy({ $0.hasPrefix(file + ".") }) else {
+        throw ReplicationError(
+          .foreignFolder, "\(name) is neither empty nor an archive. Choose a new or empty one")
+      }
+      return try write(ArchiveFormat.encode(ArchiveFormat.Header(cluster: cluster)).bytes, to: file)
+    }
+    let header: ArchiveFormat.Header = try ArchiveFormat.decode(read(file), of: "\(name)/\(file)")
+      .content
+    guard header.cluster == cluster else {
+      throw ReplicationError(
+        .foreignFolder,
+        "\(name) is the archive of cluster \"\(header.cluster)\", not of \"\(cluster)\". Choose another"
+      )
+    }
+  }
+
+  /// Removes the chains whose base was never finished, and those that no time from `oldest` on needs.
+  func expire(before oldest: UInt64, keeping open: [String]) throws {
+    var isCovered = false
+    for chain in try names(in: nil).sorted(by: >) {
+      guard let start = ArchiveFormat.time(ofChain: chain) else { continue }
+      let isComplete = try names(in: chain).contains(ArchiveFormat.baseName)
+      if isCovered || !isComplete, !open.contains(chain) { try remove(chain) }
+      if isComplete, start <= oldest { isCovered = true }
+    }
+  }
+}

@@ -1,0 +1,130 @@
+/// A range of keys, and the end at which a scan of it begins.
+package struct KeyRange: Sendable, Codable {
+  package var lower: [UInt8]
+  /// Is not in the range.
+  package var upper: [UInt8]
+  package var isDescending: Bool
+
+  package init(from lower: [UInt8], before upper: [UInt8], isDescending: Bool = false) {
+    self.lower = lower
+    self.upper = upper
+    self.isDescending = isDescending
+  }
+
+  package var isEmpty: Bool { !lower.rawSpan.precedes(key: upper.rawSpan) }
+
+  /// Whether a scan reaches one key before another.
+  package func reaches(_ a: [UInt8], before b: [UInt8]) -> Bool {
+    isDescending ? b.rawSpan.precedes(key: a.rawSpan) : a.rawSpan.precedes(key: b.rawSpan)
+  }
+
+  /// Leaves what a scan reaches after a key.
+  package mutating func skip(through key: [UInt8]) {
+    if isDescending {
+      if reaches(upper, before: key) { upper = key }
+    } else if !reaches(key, before: lower) {
+      lower = key + [0]
+    }
+  }
+}
+
+/// The search for the first keys of a range, in runs and in the rows that are newer than they.
+package struct RunRange: RunSearch {
+  package typealias Row = (key: [UInt8], isDeleted: Bool)
+
+  private struct Input: Sendable {
+    /// `nil` for the newer rows.
+    let run: Run?
+    /// Those that have yet to be read; `nil` before the index was asked.
+    var blocks: Range<Int>?
+    /// The next is the last.
+    var rows: [Row] = []
+  }
+
+  /// In the order of the scan.
+  package private(set) var keys: [[UInt8]] = []
+  /// The part that is left to scan; `nil` for none.
+  package var rest: KeyRange? { isFinished ? nil : range }
+  /// The blocks that were read from files.
+  package private(set) var readCount = 0
+  private var range: KeyRange
+  private var isFinished = false
+  /// The newest first.
+  private var inputs: [Input]
+  private let hasMoreNewerRows: Bool
+  private let countMax: Int
+  private var stepCount = 0
+  private var reading = 0
+
+  /// Ends a search that finds only tombstones, so that it does not hold up a reactor.
+  private static let stepsMax = 4096
+
+  /// - Parameters:
+  ///   - newer: In the order of the scan.
+  ///   - hasMore: Whether the range has further newer rows. The search then ends with the last given one.
+  package init(_ range: KeyRange, in set: RunSet, newer: [Row], hasMore: Bool, countMax: Int) {
+    self.range = range
+    self.countMax = countMax
+    hasMoreNewerRows = hasMore
+    inputs = [Input(run: nil, blocks: 0..<0, rows: newer.reversed())]
+    inputs += set.all.reversed().map { Input(run: $0) }
+  }
+
+  package mutating func nextRead() throws(RunError) -> BlockRead? {
+    while keys.count < countMax, stepCount < Self.stepsMax {
+      if hasMoreNewerRows, inputs[0].rows.isEmpty { break }
+      var first: Row?
+      for index in inputs.indices {
+        if let read = try refill(index) { return read }
+        guard let row = inputs[index].rows.last else { continue }
+        if first.map({ range.reaches(row.key, before: $0.key) }) ?? true { first = row }
+      }
+      guard let first else {
+        isFinished = true
+        break
+      }
+      for index in inputs.indices where inputs[index].rows.last?.key == first.key {
+        inputs[index].rows.removeLast()
+      }
+      if !first.isDeleted { keys.append(first.key) }
+      range.skip(through: first.key)
+      stepCount += 1
+    }
+    return nil
+  }
+
+  private mutating func refill(_ input: Int) throws(RunError) -> BlockRead? {
+    while inputs[input].rows.isEmpty, inputs[input].blocks?.isEmpty != true,
+      let run = inputs[input].run
+    {
+      let index = try run.index()
+      guard let blocks = inputs[input].blocks else {
+        inputs[input].blocks =
+          index.blockCount == 0 || range.isEmpty
+          ? 0..<0 : index.block(for: range.lower)..<index.block(for: range.upper) + 1
+        continue
+      }
+      reading = input
+      let bytes = index.range(of: range.isDescending ? blocks.upperBound - 1 : blocks.lowerBound)
+      guard let image = run.image else { return BlockRead(run: run, range: bytes) }
+      try add(image.rawSpan.extracting(bytes), at: bytes.lowerBound)
+    }
+    return nil
+  }
+
+  package mutating func take(_ block: RawSpan, at offset: Int) throws(RunError) {
+    readCount += 1
+    try add(block, at: offset)
+  }
+
+  private mutating func add(_ block: RawSpan, at offset: Int) throws(RunError) {
+    let (run, blocks) = (inputs[reading].run!, inputs[reading].blocks!)
+    var rows: [Row] = []
+    let isIntact = RunBlock.forEachKey(
+      from: range.lower, before: range.upper, in: block, at: offset, of: run.info
+    ) { rows.append(([UInt8](copying: $0), $1 == .tombstone)) }
+    guard isIntact else { throw run.fail("a block has a wrong checksum") }
+    inputs[reading].rows = range.isDescending ? rows : rows.reversed()
+    inputs[reading].blocks = range.isDescending ? blocks.dropLast() : blocks.dropFirst()
+  }
+}

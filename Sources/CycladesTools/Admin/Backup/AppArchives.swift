@@ -1,0 +1,123 @@
+import CycladesMapReduce
+import CycladesOperations
+import CycladesReplication
+import CycladesTransport
+import FoundationEssentials
+import Glibc
+
+extension BackupCommand {
+  /// `cyclades backup --app --follow`.
+  func archiveApp(through link: ClientLink) async throws {
+    struct Line: Encodable {
+      var event: String
+      var time: String?
+      var bytes: Int?
+      var cause: String?
+    }
+    let remote = try S3Backup(output)
+    defer { remote?.removeLocalCopy() }
+    let store: any ArchiveStore = try remote.map(S3Archive.init) ?? ArchiveFolder(path: output)
+    let archiver = Archiver(link, store: store, retention: .seconds((keepDays ?? 30) * 86400))
+    // Events are reported by one task at a time.
+    let terminal = Confined(Terminal(descriptor: STDERR_FILENO))
+    defer { terminal.value.clear() }
+    @Sendable func log(_ line: Line, _ text: String) {
+      terminal.value.clear()
+      writeAll((json ? (try? jsonLine(line)) ?? "" : text) + "\n", to: STDOUT_FILENO)
+    }
+    let run = Task {
+      try await archiver.runAndRelease { event in
+        switch event {
+        case .restorable(let milliseconds):
+          let time = isoTime(milliseconds: milliseconds)
+          guard json else { return terminal.value.progress(nil, "restorable through \(time)") }
+          log(Line(event: "restorable", time: time), "")
+        case .copied(let count):
+          log(
+            Line(event: "copied", bytes: count),
+            "Copied all actors (\(count.grouped) bytes) to \(output).")
+        case .gap(let cause):
+          log(Line(event: "gap", cause: cause), "The archive has a gap, because \(cause).")
+        }
+      }
+    }
+    onInterruption { _ in run.cancel() }
+    try await run.value
+  }
+}
+
+extension RestoreCommand {
+  /// Verifies an archive and, with `--output`, copies there what one time needs. False for other inputs.
+  func fetchArchive(_ remote: S3Backup?, to target: BackupDirectory?) throws -> Bool {
+    let s3 = try remote.flatMap { try S3Archive(reading: $0) }
+    guard
+      s3 != nil || remote == nil && BackupDirectory(path: input[0]).has(ArchiveFormat.headerName)
+    else { return false }
+    guard check || target != nil, input.count == 1 else {
+      throw CommandFailure(
+        "\(input[0]) is the archive of a Swift app, which restores it with `makeBackup`. Give it alone, "
+          + "with --check, or with --output for a local copy")
+    }
+    let store: any ArchiveStore = try s3 ?? ArchiveFolder(path: input[0])
+    let listing = try ArchiveListing(store)
+    let chains = check ? listing.chains : [try listing.chain(for: at.map(milliseconds))]
+    let terminal = Terminal(descriptor: STDERR_FILENO)
+    defer { terminal.clear() }
+    var local = try ArchiveFolder(path: target?.path ?? remote?.localPath ?? input[0])
+    local.name = store.name
+    let isCopied = target != nil || s3 != nil
+    do {
+      if isCopied { try copy(chains, from: store, to: local) { terminal.progress($0, "copying") } }
+      let ranges = try ArchiveReader(local).check { terminal.progress($0, "verifying the archive") }
+      terminal.clear()
+      print("\(target?.name ?? store.name): verified. It can restore:")
+      for range in ranges {
+        print(
+          "\(isoTime(milliseconds: range.lowerBound)) to \(isoTime(milliseconds: range.upperBound))"
+        )
+      }
+    } catch {
+      for chain in chains where isCopied { try? local.remove(chain.name) }
+      throw error
+    }
+    return true
+  }
+
+  private func copy(
+    _ chains: [ArchiveListing.Chain], from store: any ArchiveStore, to local: ArchiveFolder,
+    progress: (Double) -> Void
+  ) throws {
+    var paths: [String] = []
+    try local.create()
+    for chain in chains {
+      _ = try local.makeFolder(for: chain.name)
+      let base = try store.names(in: chain.name).filter { name in
+        name == ArchiveFormat.baseName || name.hasPrefix("shard-") && Int(name.dropFirst(6)) != nil
+      }
+      paths += (base + chain.segments.map(\.name)).map { "\(chain.name)/\($0)" }
+    }
+    // Last, so that an interrupted copy is no archive.
+    paths.append(ArchiveFormat.headerName)
+    if let s3 = store as? S3Archive {
+      return try s3.download(paths, to: local.path, progress: progress)
+    }
+    for (index, path) in paths.enumerated() {
+      progress(Double(index) / Double(paths.count))
+      let source = try OpenFile(reading: "\(store.name)/\(path)")
+      let copy = try OpenFile(creating: "\(local.path)/\(path)")
+      while case let bytes = try source.bytes(upTo: 1 << 20), !bytes.isEmpty {
+        try copy.write(bytes)
+      }
+    }
+  }
+
+  private func milliseconds(_ text: String) throws -> UInt64 {
+    let style = Date.ISO8601FormatStyle(
+      timeZoneSeparator: .colon, includingFractionalSeconds: text.contains("."))
+    guard let date = try? style.parse(text), date.timeIntervalSince1970 > 0 else {
+      throw CommandFailure(
+        "--at: '\(text)' is not a time with a zone, such as 2027-01-03T14:05:00Z")
+    }
+    return UInt64((date.timeIntervalSince1970 * 1000).rounded())
+  }
+}
