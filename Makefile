@@ -292,7 +292,7 @@ network: tools build built-examples ## Run servers and actors on links that brea
 
 .PHONY: app-backups
 app-backups: build built-examples ## Back up and archive actors amid kills, and restore them, also through S3; ARGS="--backups 3".
-	@.ci/setup faketime moto "$(TOOLS)/moto"
+	@.ci/setup moto "$(TOOLS)/moto"
 	"$(TOOLS)/moto/bin/python3" Tests/Actors/backups.py $(EXAMPLES)/ActorWorker .build/release/cyclades $(ARGS)
 
 .PHONY: vectors

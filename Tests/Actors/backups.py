@@ -39,13 +39,10 @@ class Bank(Processes):
         words = (options.worker, "backups", node, self.folder / str(node), ",".join(map(str, self.ports)))
         environment = self.environment
         if node in self.skews:
-            (library,) = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
-            environment = environment | {
-                "LD_PRELOAD": str(library),
-                "FAKETIME": f"{self.skews[node]:+}",
-                "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-                "FAKETIME_FORCE_MONOTONIC_FIX": "0",
-            }
+            library, source = self.folder / f"skewed_clock-{node}.so", Path(__file__).with_name("skewed_clock.c")
+            if not library.exists():
+                subprocess.run(["clang", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", library, source], check=True)
+            environment = environment | {"LD_PRELOAD": str(library), "SKEW_SECONDS": str(self.skews[node])}
         self.nodes[node] = self.start(*words, stdin=subprocess.PIPE, env=environment, bufsize=0)
 
     def restart(self, node):

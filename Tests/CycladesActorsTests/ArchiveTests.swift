@@ -79,7 +79,8 @@ import Testing
   @Test func aTimeInAGapIsRefused() throws {
     try withScratchFolder { folder in
       let files = [
-        "archive", "chain-0000000010000/base", "chain-0000000010000/log-000000000-0000000010000",
+        "cyclades-archive", "chain-0000000010000/base",
+        "chain-0000000010000/log-000000000-0000000010000",
         "chain-0000000010000/log-000000001-0000000000000",
         "chain-0000000010000/log-000000002-0000000012000",
         "chain-0000000020000/log-000000000-0000000020000", "chain-0000000030000/base",

@@ -39,8 +39,7 @@ extension ActorCluster {
     if let backup {
       try options.validate()
       try await configuration.run(
-        AppRestore(
-          actorsFrom: backup, types: ActorTypes(actors).names.union(options.retiredTypes), options),
+        AppRestore(actorsFrom: backup, ActorTypes(actors), options),
         layout: (options.shards, options.replicationFactor))
     }
     return try await start(configuration, actors: actors, options: options)

@@ -5,7 +5,7 @@ import CycladesState
 /// expires as a whole.
 ///
 /// ```
-///   archive                        names the cluster
+///   cyclades-archive               names the cluster
 ///   chain-TIME/shard-00000 ...     each shard at one cut, in the files of a BackupDirectory
 ///   chain-TIME/base                written once those are complete
 ///   chain-TIME/log-NUMBER-TIME     the commands since the previous segment, and a mark unless TIME is 0

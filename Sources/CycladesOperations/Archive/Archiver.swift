@@ -109,7 +109,10 @@ private final class Stretch {
   private var lastMark: ArchiveFormat.Mark?
   private var renewsAt = Duration.zero, cutsAt = Duration.zero
   private var hasLease = false, isBusy = false
-  private var failedCuts = 0, refusals = 0
+  private var refusals = 0
+  /// For how many milliseconds the next cut may hold commands. It follows the duration of cuts, because
+  /// each attempt that expires delays a mark.
+  private var holdMax = BackupCoordinator.leaseMin
 
   private static let renewalInterval = Duration.seconds(4)
   /// The pause after a cut, as a multiple of its duration. Commands are held for less than that duration.
@@ -180,20 +183,22 @@ private final class Stretch {
       && chains.first?.needsSuccessor(at: runtime.wallClockMilliseconds, retention: retention)
         ?? true
     let attempt = CutAttempt(
-      backup: runtime.randomID(), lease: BackupCoordinator.lease(after: failedCuts),
-      content: needsBase ? .base : .mark)
+      backup: runtime.randomID(), lease: holdMax, content: needsBase ? .base : .mark)
     let start = runtime.now
     let captures = try? await coordinator.cut(attempt)
     guard let captures, case let positions = captures.compactMap(\.position),
       positions.count == captures.count
     else {
       if needsBase { await coordinator.discard(attempt.backup) }
-      failedCuts += 1
-      cutsAt = runtime.now + .milliseconds(3 * attempt.lease)
+      holdMax = min(2 * holdMax, BackupQuery.leaseMax)
+      cutsAt = runtime.now + .milliseconds(attempt.lease)
       return (nil, nil)
     }
-    failedCuts = 0
-    let pause = (runtime.now - start) * Self.cutPauseFactor
+    let duration = runtime.now - start
+    holdMax = min(
+      max(3 * Int(duration.logMilliseconds), holdMax * 3 / 4, BackupCoordinator.leaseMin),
+      BackupQuery.leaseMax)
+    let pause = duration * Self.cutPauseFactor
     cutsAt = start + min(max(pause, Self.cutPauses.lowerBound), Self.cutPauses.upperBound)
     let mark = ArchiveFormat.Mark(
       time: max(runtime.wallClockMilliseconds, lastMark.map { $0.time + 1 } ?? 0),

@@ -15,7 +15,8 @@ package struct BackupCoordinator: Sendable {
   private static let cutsMax = 20
   private static let copiesMax = 10
   private static let timeoutsMax = 3
-  private static let leaseMin = 50
+  /// In milliseconds.
+  static let leaseMin = 50
 
   /// For a node, each of whose `sinks` has every *n*th shard.
   package init(
@@ -103,7 +104,7 @@ package struct BackupCoordinator: Sendable {
   {
     progress(0, 0)
     for number in 0..<Self.cutsMax {
-      let lease = Self.lease(after: number)
+      let lease = min(Self.leaseMin << (number / 3), BackupQuery.leaseMax)
       let attempt = CutAttempt(backup: runtime.randomID(), lease: lease)
       if let captures = try await cut(attempt) {
         return try await copy(captures, of: attempt.backup, to: directory, progress)
@@ -116,11 +117,6 @@ package struct BackupCoordinator: Sendable {
       .notDone,
       "the leaders of all shards never answered within \(BackupQuery.leaseMax) ms. Look for a "
         + "node that is overloaded or has a slow disk")
-  }
-
-  /// In milliseconds.
-  static func lease(after failures: Int) -> Int {
-    min(leaseMin << min(failures / 3, 8), BackupQuery.leaseMax)
   }
 
   func cut(_ attempt: CutAttempt) async throws -> [BackupQuery.Capture]? {

@@ -39,7 +39,7 @@ package struct BackupDirectory: Sendable {
   package static let serverManifest = "manifest.json"
   package static let appManifest = "manifest"
   /// Completes the folder of an archive instead.
-  package static let archiveHeader = "archive"
+  package static let archiveHeader = "cyclades-archive"
   private static let headBytes = 12
 
   package init(path: String) {

@@ -111,9 +111,12 @@ package final class SeededFolder: @unchecked Sendable {
     Files.close(lock)
   }
 
+  /// Starts the cluster at the version of sorted runs, which it otherwise reaches once all nodes have met.
+  package func requireRunsVersion() { requiredVersion = AppSettings.runsVersion }
+
   /// Writes the run that a group's machine has just sealed, so that it leaves the memory.
   package func writeRuns(of machine: any RunMachine, _ group: Int) throws(ReplicationError) {
-    requiredVersion = AppSettings.runsVersion
+    requireRunsVersion()
     try folders[group % folders.count].write(machine.runs.all, of: group)
     while case let newest = machine.runs.all.suffix(Self.fanIn), newest.count == Self.fanIn,
       newest.first?.sealCount == newest.last?.sealCount
