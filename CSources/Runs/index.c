@@ -28,7 +28,11 @@ bool cyc_run_index_open(const uint8_t *index, size_t size, uint64_t offset, uint
          layout->rows <= offset;
 }
 
-uint64_t cyc_run_hash(const uint8_t *key, size_t size) { return XXH3_64bits(key, size); }
+uint64_t cyc_run_hash(const uint8_t *key, size_t size) {
+  size_t end = size;
+  while (end > 0 && key[end - 1] != CYC_RUN_GROUP_END) end--;
+  return XXH3_64bits(key, end > 0 ? end : size);
+}
 
 bool cyc_run_may_contain(const uint8_t *index, const cyc_run_layout *layout, uint64_t hash) {
   const uint8_t *line = index + layout->filter + filter_line(hash, layout->filter_size);

@@ -166,6 +166,8 @@ final class IndexSimulation: @unchecked Sendable {
       cursor = page.next
     } while cursor != nil
     let emails = try await cluster.keys(orderedBy: Player.email).page(limit: 100).entries
+    let score = simulation.random(in: -5..<20)
+    let found = try await cluster.keys(where: Player.score, is: score).all
     func isQuiet(_ key: String) -> Bool { !wasBusy.contains(key) && counts[key] == callCounts[key] }
     let quiet = model.filter { isQuiet($0.key) }
     var expected = quiet.map { (key: $0, value: $1.score) }.filter { $0.value >= lowest }
@@ -173,6 +175,9 @@ final class IndexSimulation: @unchecked Sendable {
     if isDescending { expected.reverse() }
     if !scores.filter({ isQuiet($0.key) }).elementsEqual(expected, by: ==) {
       fail("the scores are \(scores), not \(expected)")
+    }
+    if found.filter(isQuiet) != quiet.filter({ $1.score == score }).keys.sorted() {
+      fail("\(found) have the score \(score), but the model is \(quiet)")
     }
     let owners = quiet.compactMap { key, card in card.email.map { (key: key, value: $0) } }
     if !emails.filter({ isQuiet($0.key) }).elementsEqual(

@@ -21,7 +21,7 @@ distributed actor Misindexed: DurableActor {
     await memory.cluster.stop()
   }
 
-  private func code(of body: () async throws -> Void) async -> ActorError.Code? {
+  func code(of body: () async throws -> Void) async -> ActorError.Code? {
     let error = await #expect(throws: ActorError.self) { try await body() }
     #expect(error?.outcome == .notDone)
     return error?.code
@@ -119,50 +119,6 @@ distributed actor Misindexed: DurableActor {
       }
     }
     await #expect(throws: ReplicationError.self) { try await InMemoryActors([Misindexed.self]) }
-  }
-
-  @Test func aNewIndexWaitsForItsDuplicatesAndAnOldReleaseLeavesNoStaleRow() async throws {
-    let node = SingleNode()
-    node.options.sealBytes = 4 << 10
-    node.options.callTimeout = .seconds(3)
-    try await node.run(PlainPlayer.self) { first in
-      try await withThrowingDiscardingTaskGroup { group in
-        for number in 0..<600 {
-          let player = first.actorSystem.actor(PlainPlayer.self, "\(number)")
-          group.addTask {
-            try await player.set(PlayerCard(email: "\(max(number, 1))", score: -number))
-          }
-        }
-      }
-    }
-    try await node.run(Player.self) { first in
-      let cluster = first.actorSystem
-      try await waitUntil { try await cluster.status().actors?.indexFills?.first?.problem != nil }
-      let error = await #expect(throws: ActorError.self) {
-        try await cluster.keys(where: Player.email, is: "1").all
-      }
-      #expect(error?.code == .indexIncomplete)
-      #expect(
-        error?.message.contains("Player(\"0\")") == true
-          && error?.message.contains("Player(\"1\")") == true)
-      for key in ["0", "1"] { try await cluster.player(key).set(PlayerCard(email: "1", score: 5)) }
-      try await cluster.player("0").leave()
-      try await waitUntil { try await cluster.status().actors?.indexFills == nil }
-      #expect(
-        try await cluster.keys(orderedBy: Player.score, descending: true).all
-          == (1..<600).map(String.init))
-    }
-    try await node.run(PlainPlayer.self) {
-      try await $0.actorSystem.actor(PlainPlayer.self, "7").set(PlayerCard(email: "new", score: 9))
-      try await $0.actorSystem.actor(PlainPlayer.self, "8").leave()
-    }
-    try await node.run(Player.self) { first in
-      let cluster = first.actorSystem
-      try await waitUntil { (try? await cluster.keys(where: Player.email, is: "new").all) == ["7"] }
-      #expect(try await cluster.keys(where: Player.score, in: -9 ... -6).all == ["9", "6"])
-      #expect(await code { try await first.set(PlayerCard(email: "new")) } == .duplicateValue)
-      try await first.set(PlayerCard(email: "8"))
-    }
   }
 
   @Test func aRestoredActorIsIndexedAndKeepsValuesUnique() async throws {

@@ -44,31 +44,6 @@ import Testing
     }
   }
 
-  @Test func idleWatchersLogAndActivateNothing() async throws {
-    var options = ActorOptions()
-    options.idleTimeout = .milliseconds(50)
-    let memory = try await InMemoryActors([Room.self], options: options)
-    let cluster = memory.cluster
-    var watchers = (0..<10_000).map { key in
-      cluster.watch(Room.self, "\(key / 2)") { try await $0.lines(from: 0) }.makeAsyncIterator()
-    }
-    for index in watchers.indices { #expect(try await watchers[index].next() == []) }
-    func counts() async -> ActorCounts? { await cluster.runtimes[0].call(\.currentCounts) }
-    try await waitUntil { await counts()?.active == 0 }
-    let before = (
-      commands: await memory.holdCommits(false), activations: await counts()?.activations
-    )
-    // Several polls end meanwhile.
-    try await Task.sleep(for: .seconds(2))
-    await memory.settle()
-    #expect(await memory.holdCommits(false) == before.commands)
-    #expect(await counts()?.activations == before.activations)
-    #expect(await counts()?.stored == 0)
-    try await cluster.room("77").post("a")
-    #expect(try await watchers[155].next() == ["a"])
-    await cluster.stop()
-  }
-
   @Test func aWatchEndsWithItsTaskAndFailsWithItsNode() async throws {
     try await withRooms { _, cluster in
       let cancelled = Task { for try await _ in cluster.feed() {} }

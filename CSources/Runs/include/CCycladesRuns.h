@@ -68,6 +68,9 @@ typedef struct {
 /// Verifies an index that follows `offset` bytes of blocks.
 bool cyc_run_index_open(const uint8_t *index, size_t size, uint64_t offset, uint64_t salt,
                         cyc_run_layout *layout);
+/// A key's group is its part through the last such byte, which UTF-8 never has.
+#define CYC_RUN_GROUP_END 255
+/// Of the key's group if it has one, so that the filter also tells whether a run has a group.
 uint64_t cyc_run_hash(const uint8_t *key, size_t size);
 /// False if the run has no key with this hash. About 1 % of the other keys pass at most.
 bool cyc_run_may_contain(const uint8_t *index, const cyc_run_layout *layout, uint64_t hash);

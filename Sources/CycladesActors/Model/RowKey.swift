@@ -1,9 +1,10 @@
+import CycladesReplication
 import CycladesState
 
 /// The keys of a shard's runs. An idempotency key is stored under its own name, which begins with `a`.
 enum RowKey {
   static let idempotencyKeys = [UInt8(ascii: "a")]
-  /// Followed by an entry of an index and its actor's key. Such a row has no value.
+  /// Followed by an entry of an index, `KeyRange.groupEnd` and the actor's key. Such a row has no value.
   static let indexed = [UInt8(ascii: "i")]
   /// These two are followed by an actor's path.
   static let entries = [UInt8(ascii: "e")]
@@ -15,6 +16,7 @@ enum RowKey {
   static func append(entry: RawSpan, key: RawSpan, to output: inout [UInt8]) {
     output += indexed
     output.append(copying: entry)
+    output.append(KeyRange.groupEnd)
     output.append(copying: key)
   }
 

@@ -6,23 +6,54 @@ import CycladesState
 /// A copy shares the pages until they change. In a page, a row is a 16-bit size, the key, and a byte that
 /// is 1 for a removal.
 struct SortedChanges: Sendable {
+  /// The first 24 bytes of a key, padded with zeros.
+  private struct Head: Comparable, Sendable {
+    private var words: (UInt64, UInt64, UInt64) = (0, 0, 0)
+
+    init(_ key: RawSpan) {
+      func word(at start: Int) -> UInt64 {
+        if let whole = key.littleEndianInteger(at: start, as: UInt64.self) {
+          return whole.byteSwapped
+        }
+        return (start..<start + 8).reduce(0) {
+          $0 << 8 | UInt64(key.littleEndianInteger(at: $1, as: UInt8.self) ?? 0)
+        }
+      }
+      words = (word(at: 0), word(at: 8), word(at: 16))
+    }
+
+    static func == (a: Self, b: Self) -> Bool { a.words == b.words }
+    static func < (a: Self, b: Self) -> Bool { a.words < b.words }
+  }
+
   /// None is empty.
   private var pages: [[UInt8]] = []
+  /// Of the first key of each page, so that a search seldom has a cache miss in a page that it passes.
+  private var heads: [Head] = []
   private(set) var byteCount = 0
 
-  private static var pageBytesMax: Int { 1024 }
+  private static var pageBytesMax: Int { 512 }
 
   private static func keyRange(at row: Int, in page: [UInt8]) -> Range<Int> {
     row + 2..<row + 2 + Int(page.rawSpan.littleEndianInteger(at: row, as: UInt16.self)!)
   }
 
+  private func precedes(_ key: RawSpan, page index: Int) -> Bool {
+    let page = pages[index]
+    return key.precedes(key: page.rawSpan.extracting(Self.keyRange(at: 0, in: page)))
+  }
+
+  private static func head(of page: [UInt8]) -> Head {
+    Head(page.rawSpan.extracting(keyRange(at: 0, in: page)))
+  }
+
   /// The only page that may have a key.
   private func page(for key: RawSpan) -> Int {
     var (low, high) = (0, pages.count)
+    let head = Head(key)
     while high - low > 1 {
       let middle = (low + high) / 2
-      let page = pages[middle]
-      if key.precedes(key: page.rawSpan.extracting(Self.keyRange(at: 0, in: page))) {
+      if head == heads[middle] ? precedes(key, page: middle) : head < heads[middle] {
         high = middle
       } else {
         low = middle
@@ -45,7 +76,10 @@ struct SortedChanges: Sendable {
 
   /// Additions and removals of a key must alternate, and so cancel out.
   mutating func record(_ key: RawSpan, isRemoval: Bool) {
-    if pages.isEmpty { pages = [[]] }
+    if pages.isEmpty {
+      pages = [[]]
+      heads = [Head(key)]
+    }
     let index = page(for: key)
     let (row, match) = Self.seek(key, in: pages[index])
     let size = key.byteCount + 3
@@ -53,7 +87,12 @@ struct SortedChanges: Sendable {
       guard (pages[index][match.upperBound] == 1) != isRemoval else { return }
       pages[index].removeSubrange(row..<row + size)
       byteCount -= size
-      if pages[index].isEmpty { pages.remove(at: index) }
+      if pages[index].isEmpty {
+        pages.remove(at: index)
+        heads.remove(at: index)
+      } else if row == 0 {
+        heads[index] = Self.head(of: pages[index])
+      }
       return
     }
     pages[index].insert(contentsOf: repeatElement(isRemoval ? 1 : 0, count: size), at: row)
@@ -66,6 +105,7 @@ struct SortedChanges: Sendable {
       }
     }
     byteCount += size
+    if row == 0 { heads[index] = Head(key) }
     if pages[index].count > Self.pageBytesMax { split(index) }
   }
 
@@ -80,6 +120,7 @@ struct SortedChanges: Sendable {
     guard row > 0 else { return }
     pages[index] = Array(page[..<row])
     pages.insert(Array(page[row...]), at: index + 1)
+    heads.insert(Self.head(of: pages[index + 1]), at: index + 1)
   }
 
   private static func forEachRow(of page: [UInt8], _ body: (RawSpan, _ isRemoval: Bool) -> Void) {

@@ -18,6 +18,8 @@ final class RunIndex: Sendable {
   var rowCount: Int { Int(layout.rows) }
   var byteCount: Int { bytes.count }
 
+  static let groupEnd = UInt8(CYC_RUN_GROUP_END)
+
   static func hash(of key: [UInt8]) -> UInt64 { unsafe cyc_run_hash(key, key.count) }
 
   func mayContain(hash: UInt64) -> Bool {

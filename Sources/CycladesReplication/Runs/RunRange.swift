@@ -4,6 +4,11 @@ package struct KeyRange: Sendable, Codable {
   /// Is not in the range.
   package var upper: [UInt8]
   package var isDescending: Bool
+  /// If all keys of the range are of one group, the runs without it are not read.
+  package var group: [UInt8]?
+
+  /// The part of a key through the last such byte is its group. Bloom filters have the groups.
+  package static let groupEnd = RunIndex.groupEnd
 
   package init(from lower: [UInt8], before upper: [UInt8], isDescending: Bool = false) {
     self.lower = lower
@@ -99,8 +104,9 @@ package struct RunRange: RunSearch {
     {
       let index = try run.index()
       guard let blocks = inputs[input].blocks else {
+        let lacksGroup = range.group.map { !index.mayContain(hash: RunIndex.hash(of: $0)) } ?? false
         inputs[input].blocks =
-          index.blockCount == 0 || range.isEmpty
+          index.blockCount == 0 || range.isEmpty || lacksGroup
           ? 0..<0 : index.block(for: range.lower)..<index.block(for: range.upper) + 1
         continue
       }

@@ -147,7 +147,7 @@ extension ActorCluster {
   private nonisolated(nonsending) func isCommitted(_ entry: [UInt8], of owner: ActorAddress)
     async throws -> Bool
   {
-    let row = RowKey.indexed + entry + owner.key.utf8
+    let row = RowKey.indexed + entry + [KeyRange.groupEnd] + owner.key.utf8
     let request = IndexRequest(range: KeyRange(from: row, before: row + [0]), countMax: 1)
     let shard = owner.key.shard(among: options.shards)
     let call = Request(actor: .shard(shard), invocation: try request.invocation())

@@ -76,7 +76,7 @@ public struct IndexedKeys<Value: IndexValue>: AsyncSequence, Sendable {
         .coding, ActorAddress(type: type, key: ""), .notDone,
         "the index \"\(name)\" has a value that is no \(Value.self)")
     }
-    return (String(decoding: row[input.offset...], as: UTF8.self), value)
+    return (String(decoding: row[(input.offset + 1)...], as: UTF8.self), value)
   }
 
   private static func cursor(of row: [UInt8]) -> String {
@@ -260,10 +260,11 @@ extension ActorCluster {
         // No stored value is that long, so this changes no comparison.
         return Array(output.bytes.prefix(2 * ActorOptions.keyBytesMax))
       }
-      // A key is UTF-8, which has no byte 255. A value begins with fewer than 17 of them.
-      let end: [UInt8] = includesEnd ? Array(repeating: 255, count: 17) : []
-      let range = KeyRange(
-        from: try bound(lower), before: try bound(upper) + end, isDescending: descending)
+      // A key is UTF-8, which has no byte 255. A value and its end have fewer than 18 in a row.
+      let end: [UInt8] = includesEnd ? Array(repeating: 255, count: 18) : []
+      let (first, last) = (try bound(lower), try bound(upper))
+      var range = KeyRange(from: first, before: last + end, isDescending: descending)
+      if lower != nil, first == last { range.group = first + [KeyRange.groupEnd] }
       return (range, coding)
     }
     return IndexedKeys(

@@ -19,7 +19,7 @@ struct IndexTable: Codable, Sendable {
     let new = try input.fieldSpan()
     let key = name.extracting(ActorStates.split(name).key)
     var row: [UInt8] = []
-    row.reserveCapacity(1 + max(old.byteCount, new.byteCount) + key.byteCount)
+    row.reserveCapacity(2 + max(old.byteCount, new.byteCount) + key.byteCount)
     func record(_ entry: RawSpan, isRemoval: Bool) {
       row.removeAll(keepingCapacity: true)
       RowKey.append(entry: entry, key: key, to: &row)
