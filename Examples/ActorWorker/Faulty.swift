@@ -1,9 +1,14 @@
 import CycladesActors
 import Dispatch
+import Foundation
 
 /// Crashes its process, for Tests/Actors/crashes.py.
 distributed actor Faulty: DurableActor {
   typealias ActorSystem = ActorCluster
+  /// Traps after the second run.
+  static let share = ActorIndex<Faulty, Int>("share") { 100 / ($0 - 2) }
+  static let indexes: [any AnyActorIndex] =
+    ProcessInfo.processInfo.environment["INDEXED"] == nil ? [] : [share]
   var state = 0
 
   distributed func node() -> UInt32 { actorSystem.node.rawValue }
@@ -31,11 +36,13 @@ distributed actor Faulty: DurableActor {
   level < 0 ? 0 : depth(level + 1) ^ depth(level + 2)
 }
 
-/// Answers `where KEY`, `run KEY STEP…`, `list` and `discard ID`.
+/// Answers `where KEY`, `run KEY STEP…`, `find`, `list` and `discard ID`.
 func answer(_ words: [String], in cluster: ActorCluster) async -> String {
   do {
     switch words[0] {
     case "where": return try await "\(cluster.actor(Faulty.self, words[1]).node())"
+    case "find":
+      return try await cluster.keys(orderedBy: Faulty.share).reduce("found") { "\($0) \($1)" }
     case "list":
       return try await cluster.setAsideMessages().map(\.description).joined(separator: ";")
     case "discard": return try await "\(cluster.discardMessage(words[1]))"

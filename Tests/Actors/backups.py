@@ -228,7 +228,8 @@ class BackupTest(unittest.TestCase):
         self.assertGreater(self.restorable("s3://data/archive")[-1][1], moment)
         copy = ("restore", "--input=s3://data/archive", "--output", self.folder / "copy", "--at")
         self.command(*copy, "2020-01-01T00:00:00+02:00", failing="2019-12-31T22:00:00.000Z is before")
-        self.command(*copy, "yesterday", failing="is not a time")
+        for text in ("yesterday", "2027-02-30T00:00:00Z"):
+            self.command(*copy, text, failing="is not a time")
         self.command(*copy, datetime.fromtimestamp(moment - 0.01, UTC).isoformat(timespec="milliseconds"))
         self.assertEqual(self.restore_time(bank, self.folder / "copy", "latest"), sent)
 

@@ -11,15 +11,17 @@ from processes import lines, tell
 
 
 class Cluster:
-    def __init__(self, processes, program):
+    def __init__(self, processes, program, environment):
         self.processes, self.program = processes, program
+        self.environment = environment
         self.ports = ",".join(str(free_port()) for _ in range(3))
         self.nodes, self.obituaries = {}, []
         for node in (1, 2, 3):
             self.start(node)
 
     def start(self, node):
-        self.nodes[node] = self.processes.start(self.program, "faulty", node, self.processes.folder / str(node), self.ports)
+        folder = self.processes.folder / str(node)
+        self.nodes[node] = self.processes.start(self.program, "faulty", node, folder, self.ports, env=self.environment)
 
     def restart_the_dead(self):
         for node, process in self.nodes.items():
@@ -80,6 +82,24 @@ def message(cluster, kind, route):
     assert cluster.ask(f"discard {listed.split()[0]}") == "true"
 
 
+def index(cluster):
+    """A release adds an index whose closure traps on a stored state."""
+    for _ in range(2):
+        assert cluster.ask("run bad") == "done"
+    for node, process in cluster.nodes.items():
+        process.kill()
+        process.wait()
+        cluster.environment["INDEXED"] = "1"
+        cluster.start(node)
+    wait_for(lambda: 'Faulty("bad"): the closure of an index traps' in (cluster.ask("find") or ""), "the fill to halt")
+    # It can be read and repaired.
+    wait_for(lambda: (cluster.ask("where bad") or "").isdigit(), "a read")
+    assert cluster.ask("run bad") == "done"
+    wait_for(lambda: cluster.ask("find") == "found bad", "the fill to end")
+    (log,) = cluster.obituaries
+    assert 'indexes of the actor Faulty("bad") crashed' in log, log
+
+
 CASES = [
     (call, "overflow", 2),
     (message, "recursion", "send"),
@@ -97,8 +117,11 @@ if __name__ == "__main__":
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     environment = os.environ | {"SWIFT_BACKTRACE": "enable=yes,interactive=no,symbolicate=off,threads=crashed,top=0"}
-    with Processes(stdin=subprocess.PIPE, env=environment) as processes:
-        cluster = Cluster(processes, options.program)
+    with Processes(stdin=subprocess.PIPE) as processes:
+        index(Cluster(processes, options.program, dict(environment)))
+        print("contained: index", flush=True)
+    with Processes(stdin=subprocess.PIPE) as processes:
+        cluster = Cluster(processes, options.program, environment)
         for check, *arguments in CASES:
             check(cluster, *arguments)
             print("contained:", check.__name__, *arguments, flush=True)

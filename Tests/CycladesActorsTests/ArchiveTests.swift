@@ -41,9 +41,8 @@ import Testing
     await clusters[0].stop()
     try await deposit(100)
     let second = try await awaitMark()
-    try await deposit(1000)
-    let last = try await awaitMark()
     #expect(try await client.status().actors?.archiveAgeMilliseconds != nil)
+    try await deposit(1000)
     archiver.cancel()
     try await archiver.value
 
@@ -52,14 +51,14 @@ import Testing
     try await client.restore(Saver.self, "3", from: backUp(at: second))
     #expect(try await client.keys(where: Saver.balance, is: 111).all == ["3"])
     #expect(await message { _ = try await backUp(at: first - 60) }.contains("begins"))
-    #expect(await message { _ = try await backUp(at: last + 60) }.contains("ends"))
+    #expect(await message { _ = try await backUp(at: .now + 60) }.contains("ends"))
     #expect(
       await message { try await clusters[1].archive(to: nodes.folder) }.contains("neither empty"))
     for cluster in [client] + clusters { await cluster.stop() }
 
     let files = FileManager.default
     let chain = try archive + "/" + files.contentsOfDirectory(atPath: archive).max()!
-    for name in try files.contentsOfDirectory(atPath: chain) {
+    for name in try files.contentsOfDirectory(atPath: chain) where name != "complete" {
       let file = URL(filePath: "\(chain)/\(name)")
       let whole = try Data(contentsOf: file)
       var damaged = whole
@@ -74,6 +73,37 @@ import Testing
     }!
     try files.removeItem(atPath: "\(chain)/\(segment)")
     #expect(await message { _ = try await backUp(at: nil) }.contains("missing"))
+    try files.removeItem(atPath: "\(chain)/base")
+    #expect(
+      await message { _ = try await ActorCluster.checkArchive(archive) }.contains("base is missing")
+    )
+  }
+
+  @Test(arguments: [2, 3]) func aClusterThatReplacesAnotherEndsItsArchive(shards: Int) async throws
+  {
+    let nodes = try LoopbackNodes()
+    nodes.options.shards = 2
+    nodes.options.callTimeout = .seconds(2)
+    var node = try await nodes.start(1, founders: 1, [Saver.self])
+    let client = try await nodes.connect([Saver.self])
+    let archive = nodes.folder + "/archive"
+    try await waitUntil { (try? await client.actor(Saver.self, "a").read()) == 0 }
+    let archiver = Task { try await client.archive(to: archive) }
+    var balances = client.watch(Saver.self, "a") { try await $0.read() }.makeAsyncIterator()
+    #expect(try await balances.next() == 0)
+    try await waitUntil { (try? await ActorCluster.checkArchive(archive)) != nil }
+    await node.stop()
+    try FileManager.default.removeItem(atPath: nodes.folder + "/1")
+    nodes.options.shards = shards
+    node = try await nodes.start(1, founders: 1, [Saver.self])
+    #expect(
+      await message { try await archiver.value }.contains(
+        shards == 2 ? "an earlier cluster" : "Connect a new client"))
+    if shards == 3 {
+      let error = await #expect(throws: ActorError.self) { try await balances.next() }
+      #expect(error?.message.contains("connect a new client") == true)
+    }
+    for cluster in [client, node] { await cluster.stop() }
   }
 
   @Test func aTimeInAGapIsRefused() throws {

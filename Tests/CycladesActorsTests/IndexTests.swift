@@ -114,7 +114,9 @@ distributed actor Misindexed: DurableActor {
       #expect(await code { _ = try await cluster.keys(orderedBy: unlisted).all } == .misuse)
       let scores = cluster.keys(orderedBy: Player.score)
       #expect(await code { _ = try await scores.page(limit: 0) } == .misuse)
-      for cursor in ["", "zz", "69", "é"] {
+      try await cluster.player("b").set(PlayerCard(score: 1))
+      let next = try #require(await scores.page(limit: 1).next)
+      for cursor in ["", "zz", "69", "é", String(next.dropLast(2))] {
         #expect(await code { _ = try await scores.page(limit: 1, after: cursor) } == .misuse)
       }
     }
@@ -134,7 +136,10 @@ distributed actor Misindexed: DurableActor {
       #expect(
         await code { try await cluster.restore(Player.self, "a", from: backup) } == .duplicateValue)
       try await cluster.player("b").leave()
+      var scores = cluster.watch(Player.self, "a") { try await $0.card().score }.makeAsyncIterator()
+      #expect(try await scores.next() == 2)
       try await cluster.restore(Player.self, "a", from: backup)
+      #expect(try await scores.next() == 1)
       #expect(
         try await cluster.keys(orderedBy: Player.score).page(limit: 5).entries.map(\.value) == [1])
       try await cluster.player("b").set(PlayerCard(email: "y"))

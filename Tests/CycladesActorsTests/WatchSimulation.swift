@@ -2,6 +2,7 @@ import CycladesActorTesting
 import CycladesActors
 
 /// Posts lines under faults and a rollout. Watchers must get each once, and be current soon after the last.
+/// Some seeds go on in a restored cluster.
 ///
 /// Unchecked: a simulation has one thread.
 final class WatchSimulation: @unchecked Sendable {
@@ -19,24 +20,35 @@ final class WatchSimulation: @unchecked Sendable {
     options.shards = 2
     options.plantedBug = bug
     let (run, release) = (WatchSimulation(), ActorSimulation.Release([Room.self], options: options))
-    try ActorSimulation.run(from: release, to: release, seed: seed) { simulation in
-      await withDiscardingTaskGroup { watchers in
-        for room in run.rooms {
-          watchers.addTask { await run.follow(room, simulation) }
-          watchers.addTask { await run.count(room, simulation) }
-        }
-        await withDiscardingTaskGroup { writers in
-          for room in run.rooms { writers.addTask { await run.post(in: room, simulation) } }
-        }
-        await simulation.endFaults()
-        for _ in 0..<200 where !run.isCurrent { await simulation.sleep(for: .milliseconds(100)) }
-        watchers.cancelAll()
+    try withScratchFolder { backup in
+      let restores = seed % 5 == 0
+      try ActorSimulation.run(from: release, to: release, seed: seed) {
+        try await run.run($0)
+        while restores, (try? await $0.backUp(to: backup, plantsInconsistentCut: false)) == nil {}
       }
-      if let violation = run.violation { throw violation }
-      if !run.isCurrent {
-        throw Violation(message: "a watcher is stale: \(run.counts), \(run.feeds)")
+      guard restores else { return }
+      options.shards = 3
+      try ActorSimulation.run([Room.self], seed: seed, options: options, restoringFrom: backup) {
+        try await run.run($0)
       }
     }
+  }
+
+  private func run(_ simulation: ActorSimulation) async throws {
+    await withDiscardingTaskGroup { watchers in
+      for room in rooms {
+        watchers.addTask { await self.follow(room, simulation) }
+        watchers.addTask { await self.count(room, simulation) }
+      }
+      await withDiscardingTaskGroup { writers in
+        for room in rooms { writers.addTask { await self.post(in: room, simulation) } }
+      }
+      await simulation.endFaults()
+      for _ in 0..<200 where !isCurrent { await simulation.sleep(for: .milliseconds(100)) }
+      watchers.cancelAll()
+    }
+    if let violation { throw violation }
+    if !isCurrent { throw Violation(message: "a watcher is stale: \(counts), \(feeds)") }
   }
 
   private var isCurrent: Bool {

@@ -63,8 +63,10 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   private(set) var actor: Actor
   private let shared: Shared
   private var tracker = StateTracker()
-  /// Of the stored state, as of the last commit.
-  private(set) var indexValues = IndexEntries()
+  /// What the last `ChangeRequest` has asked for. No activation computes them, because the closure of a new
+  /// index may trap on an old state.
+  private(set) var indexValues = (old: IndexEntries(), new: IndexEntries())
+  private var isStored: Bool
   /// `nil` if all entries are decoded at activation.
   let lazyFailure: LazyFailure?
   private let memory: StateMemory?
@@ -82,6 +84,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   ) async throws {
     lazyFailure = isReadable && !shared.decodesEagerly.load(ordering: .relaxed) ? .init() : nil
     self.shared = shared
+    isStored = stored != nil
     memory = await Self.memory(shared, in: cluster)
     actor = Actor(actorSystem: cluster)
     guard let stored else {
@@ -121,7 +124,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       actor.state = $0
       return actor.state
     }
-    if !shared.indexes.isEmpty { indexValues = shared.indexes.values(of: actor.state) }
+    // Such a state has no saved copy for its old values.
+    if !shared.isValue { indexValues.new = shared.indexes.values(of: actor.state) }
     save(actor.state, of: actor)
   }
 
@@ -190,6 +194,9 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     of actor: isolated Actor, _ request: ChangeRequest
   ) throws -> StateChange? {
     let state = actor.state
+    if request.indexed == .stored {
+      indexValues = (IndexEntries(), isStored ? shared.indexes.values(of: state) : IndexEntries())
+    }
     if try request.deletedState?.equals(state, shared.codec) == true { return nil }
     let isUntouched =
       shared.isValue
@@ -201,7 +208,13 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     if change != nil {
       // An untouched state is stored only to fix its random values.
       if request.forbidsChanges, !isUntouched { throw ForbiddenChange() }
-      if !shared.indexes.isEmpty { indexValues = shared.indexes.values(of: state) }
+      if request.indexed == .new || request.indexed == .newAndOld {
+        let old =
+          request.indexed == .newAndOld && isStored
+          ? saved.map(shared.indexes.values) ?? indexValues.new : IndexEntries()
+        indexValues = (old, shared.indexes.values(of: state))
+      }
+      isStored = true
     }
     save(state, of: actor)
     return change

@@ -20,9 +20,10 @@ final class ActorType: Sendable {
   let concurrencyMax: Int?
   /// Sorted by ID.
   let indexes: [IndexCatalog.Index]
-  /// Throws if an actor could not be activated with a state.
+  /// Throws if an actor could not be activated with a state. With `indexes`, it also runs their closures.
   let checkState:
-    nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster) async throws -> Void
+    nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster, _ indexes: Bool)
+      async throws -> Void
   /// Whether that has found large actors whose migration is under way.
   let isMigrating: @Sendable () -> Bool
   /// Without a method, it only works out the actor's index entries.
@@ -63,7 +64,10 @@ final class ActorType: Sendable {
     dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
     perform = { await ActorType.perform($0, $1, on: Actor.self, shared, $2) }
     isMigrating = { shared.migrating.withLock { !$0.isEmpty } }
-    checkState = { _ = try await shared.check($0, of: $1, in: $2) }
+    checkState = {
+      let state = try await shared.check($0, of: $1, in: $2)
+      if $3 { _ = shared.indexes.values(of: state) }
+    }
     indexes = shared.indexes.indexes
     if let problem = shared.indexes.problem { throw refusal(problem) }
     if Actor.concurrentMethodsMax < 1 {
@@ -160,17 +164,16 @@ final class ActorType: Sendable {
       }
     }
     defer { discard(run, ifDoomedBy: instance.lazyFailure, cluster) }
-    if let request = changeRequest(after: run, method, cluster.options) {
+    if var request = changeRequest(after: run, method, cluster.options) {
+      if !shared.indexes.isEmpty { request.indexed = method == nil ? .stored : run.rules.indexed }
       do throws(ActorError) {
-        let before = shared.indexes.isEmpty ? nil : instance.indexValues
         run.state = try await instance.change(request)
         if request.growthMax < 0, run.state == nil, !request.deletes {
           throw cluster.memoryError(of: run.turn.actor)
         }
         if request.deletedState != nil { run.instance = nil }
-        if let before, method == nil || run.rules.maintainsIndexes && run.state != nil {
-          setIndexEntries(
-            of: run, to: instance.indexValues, from: method == nil ? nil : before, shared)
+        if request.indexed == .stored || request.indexed != .none && run.state != nil {
+          setIndexEntries(of: run, instance.indexValues, shared)
         }
         return
       } catch {
@@ -184,15 +187,15 @@ final class ActorType: Sendable {
     if await !instance.rollBack(in: cluster) { run.instance = nil }
   }
 
-  /// - Parameter before: The values before a method. One that it has not changed and that the indexes lack
-  ///   is left to their fill, so that an old duplicate does not make its actor's calls fail.
+  /// An old value that the indexes lack is left to their fill, so that an old duplicate does not make its
+  /// actor's calls fail.
   private static func setIndexEntries<Actor>(
-    of run: MethodRun, to values: IndexEntries, from before: IndexEntries?,
+    of run: MethodRun, _ values: (old: IndexEntries, new: IndexEntries),
     _ shared: ActorInstance<Actor>.Shared
   ) {
-    var entries = values
-    if run.rules.isFillingIndexes, let before {
-      entries = values.filter { !before.contains($0) || run.indexEntries.contains($0) }
+    var entries = values.new
+    if !values.old.isEmpty {
+      entries = entries.filter { !values.old.contains($0) || run.indexEntries.contains($0) }
     }
     do {
       try shared.indexes.check(entries, of: run.turn.actor)
@@ -297,5 +300,12 @@ final class ActorType: Sendable {
       on: cluster.actor(Actor.self, ""), target: RemoteCallTarget(method.symbol),
       invocationDecoder: &decoder, handler: handler)
     return handler.result
+  }
+}
+
+extension Activation.Rules {
+  fileprivate var indexed: ChangeRequest.Indexed {
+    guard maintainsIndexes else { return .none }
+    return isFillingIndexes && !hasTrappedIndex ? .newAndOld : .new
   }
 }

@@ -27,6 +27,8 @@ final class Activation: @unchecked Sendable {
     var maintainsIndexes = false
     /// Whether actors may still lack entries.
     var isFillingIndexes = false
+    /// Whether the closure of an index traps on a stored state, so that it may see only new ones.
+    var hasTrappedIndex = false
     /// Of the cluster.
     var isAtVersion8 = false
     var appVersion: Int32 = 1

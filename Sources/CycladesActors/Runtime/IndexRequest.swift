@@ -50,7 +50,8 @@ struct IndexRequest: Codable {
     let entry = state.indexes?.catalog.types[type]
     if entry?.complete.contains(index) == true { return nil }
     guard runtime.indexes[type]?.contains(where: { $0.id == index }) == true else {
-      return "the release on node \(runtime.node) does not declare it. Finish the rollout"
+      return
+        "the release on node \(runtime.node) does not declare it. Finish the rollout, also to this caller"
     }
     guard let fill = entry?.fill else {
       return "it is filled once all nodes have upgraded from Cyclades 0.4.0"

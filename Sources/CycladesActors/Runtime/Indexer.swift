@@ -14,6 +14,8 @@ final class Indexer {
     var firstFailure: String?
     var failureCount = 0
     var isBusy = false
+    /// Set when a visit has trapped, and so the process is about to end.
+    var isOver = false
     var resumesAt: Instant
     var startedAt: Instant
     /// Whether unique values are claimed even if their actor has their entries.
@@ -42,6 +44,8 @@ final class Indexer {
   private let runtime: ActorRuntime
   private var phase = Phase.undeclared
   private var passes: [ExactString: Pass] = [:]
+  /// The actors that halt a fill, with the fill that follows their change.
+  private var trapped: [ActorAddress: IndexCatalog.Fill] = [:]
 
   private static let pageCount = 256
   /// The entries of a dropped index stay this long, because a rollout may bring it back.
@@ -87,6 +91,35 @@ final class Indexer {
     scheduler.maintainsIndexes = true
     scheduler.isFillingIndexes = !isCurrent || catalog.hasFills
     phase = scheduler.isFillingIndexes ? .awaitingJobs : .declared
+    for (type, entry) in catalog.types where entry.indexes == runtime.indexes[type] {
+      guard let fill = entry.fill, let key = fill.trapped else { continue }
+      trapped[ActorAddress(type: type.text, key: key.text)] = .init(
+        after: fill.after, visitedCount: fill.visitedCount)
+    }
+    scheduler.hasTrappedIndex = !trapped.isEmpty
+  }
+
+  /// Call it before a run is committed.
+  @inline(__always) func note(_ work: Work, of activation: Activation) {
+    guard scheduler.isFillingIndexes else { return }
+    if work.blame == .trapped, work.method == IndexCall.method { halt(at: activation.actor) }
+    if work.changesState, !trapped.isEmpty { resume(after: activation.actor) }
+  }
+
+  /// The next leader would otherwise repeat the visit, and crash too.
+  private func halt(at actor: ActorAddress) {
+    let type = ExactString(actor.type)
+    guard let pass = passes[type], !exchange(&pass.isOver, with: true) else { return }
+    var fill = pass.fill
+    fill.trapped = ExactString(actor.key)
+    fill.problem = "\(actor): the closure of an index traps on its state, and has crashed a node"
+    log(.advance(type: type, fill))
+  }
+
+  private func resume(after actor: ActorAddress) {
+    guard let fill = trapped.removeValue(forKey: actor) else { return }
+    scheduler.hasTrappedIndex = !trapped.isEmpty
+    log(.advance(type: ExactString(actor.type), fill))
   }
 
   private func log(_ change: IndexCatalog.Change) {
@@ -104,7 +137,7 @@ final class Indexer {
       guard let catalog = state.indexes?.catalog else { return }
       scheduler.isFillingIndexes = catalog.hasFills
       for (type, entry) in catalog.types.sorted(by: { $0.key < $1.key }) {
-        guard let fill = entry.fill else { continue }
+        guard let fill = entry.fill, fill.trapped == nil else { continue }
         let pass = passes[type] ?? Pass(entry, fill, at: runtime.reactor.now)
         passes[type] = pass
         advance(pass, of: type, state)
@@ -115,7 +148,7 @@ final class Indexer {
 
   private func advance(_ pass: Pass, of type: ExactString, _ state: ActorShard) {
     let now = runtime.reactor.now
-    guard !pass.isBusy, now >= pass.resumesAt else { return }
+    guard !pass.isBusy, !pass.isOver, now >= pass.resumesAt else { return }
     if state.countByType[type.text] == nil { return finish(pass, of: type) }
     guard now >= runtime.nextFillAt else { return }
     runtime.nextFillAt = now + Self.pageWaitMax
@@ -152,7 +185,7 @@ final class Indexer {
           pass.firstFailure = pass.firstFailure ?? "\(actor): \(result.reason)"
         }
         pendingCount -= 1
-        if pendingCount == 0, phase == .declared { done() }
+        if pendingCount == 0, phase == .declared, !pass.isOver { done() }
       }
     }
   }

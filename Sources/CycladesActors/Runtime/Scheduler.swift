@@ -20,7 +20,7 @@ final class Scheduler {
   private var readingCount = 0
   private var isStopped = false
   /// See `Activation.Rules`.
-  var maintainsIndexes = false, isFillingIndexes = false
+  var maintainsIndexes = false, isFillingIndexes = false, hasTrappedIndex = false
   /// The running jobs that began before `maintainsIndexes` was set.
   private(set) var unindexedJobCount = 0
   /// The last event that was searched for arrivals.
@@ -199,7 +199,7 @@ final class Scheduler {
       activation.rules = .init(
         runsCalls: runsCalls, runsAhead: runsAhead, refusals: refusals,
         allowsDeltas: isUpgraded, maintainsIndexes: maintainsIndexes,
-        isFillingIndexes: isFillingIndexes,
+        isFillingIndexes: isFillingIndexes, hasTrappedIndex: hasTrappedIndex,
         isAtVersion8: isAtVersion8 || maintainsIndexes, appVersion: appVersion,
         commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count,
         room: room)

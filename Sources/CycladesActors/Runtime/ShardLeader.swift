@@ -310,6 +310,7 @@ final class ShardLeader {
     work.changesActor = work.hasChanges || work.call == nil
     work.changesState = work.state != nil || work.effects?.deletes == true
     if work.changesActor { activation.uncommittedCount += 1 }
+    indexer.note(work, of: activation)
     if let call = work.call {
       runtime.counts.calls += 1
       activation.callCount -= 1

@@ -1,5 +1,9 @@
 /// What decides how the state is committed after a method has returned.
 struct ChangeRequest: Sendable {
+  /// The states whose indexed values are needed.
+  enum Indexed { case none, new, newAndOld, stored }
+
+  var indexed = Indexed.none
   var isReadOnly = false
   /// Set for the calls of a watch.
   var forbidsChanges = false

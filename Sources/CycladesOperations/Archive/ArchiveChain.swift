@@ -15,6 +15,7 @@ final class ArchiveChain: @unchecked Sendable {
   /// A small cluster is not copied again for each few writes.
   private static let logBytesMin = 64 << 20
   private static let ageMaxMilliseconds: UInt64 = 86_400_000
+  private static let segmentsPerCheck: UInt64 = 16
 
   /// - Parameter id: That of the base.
   init(at time: UInt64, id: UInt64, in store: any ArchiveStore) {
@@ -37,6 +38,10 @@ final class ArchiveChain: @unchecked Sendable {
       ArchiveFormat.Segment(previous: checksum, commands: commands, mark: mark))
     let segment = ArchiveFormat.segmentName(segmentCount, markedAt: mark?.time ?? 0)
     try store.write(file.bytes, to: "\(name)/\(segment)")
+    // Segments are of no use without their base, which a clean-up job may have deleted.
+    if segmentCount % Self.segmentsPerCheck == 0, case .success(_?) = copy.withLock({ $0 }) {
+      _ = try store.read("\(name)/\(ArchiveFormat.baseName)")
+    }
     segmentCount += 1
     checksum = file.checksum
     logByteCount += file.bytes.count
@@ -45,7 +50,7 @@ final class ArchiveChain: @unchecked Sendable {
 
 extension ArchiveStore {
   /// Makes an empty store the archive of a cluster, and throws if it has anything else.
-  func claim(for cluster: String) throws {
+  func claim(for own: ArchiveFormat.Header) throws {
     try create()
     let (names, file) = (try names(in: nil), ArchiveFormat.headerName)
     guard names.contains(file) else {
@@ -54,15 +59,22 @@ extension ArchiveStore {
         throw ReplicationError(
           .foreignFolder, "\(name) is neither empty nor an archive. Choose a new or empty one")
       }
-      return try write(ArchiveFormat.encode(ArchiveFormat.Header(cluster: cluster)).bytes, to: file)
+      return try write(ArchiveFormat.encode(own).bytes, to: file)
     }
     let header: ArchiveFormat.Header = try ArchiveFormat.decode(read(file), of: "\(name)/\(file)")
       .content
-    guard header.cluster == cluster else {
+    guard header.cluster == own.cluster else {
       throw ReplicationError(
         .foreignFolder,
-        "\(name) is the archive of cluster \"\(header.cluster)\", not of \"\(cluster)\". Choose another"
+        "\(name) is the archive of cluster \"\(header.cluster)\", not of \"\(own.cluster)\". Choose another"
       )
+    }
+    // Otherwise an empty cluster would become the latest time, and in the end expire all others.
+    guard header.history == own.history else {
+      throw ReplicationError(
+        .foreignFolder,
+        "\(name) is the archive of an earlier cluster \"\(own.cluster)\"; this one was founded anew, "
+          + "restored or recovered. Keep that archive, and choose a new one")
     }
   }
 

@@ -8,6 +8,7 @@ import CycladesState
 ///   cyclades-archive               names the cluster
 ///   chain-TIME/shard-00000 ...     each shard at one cut, in the files of a BackupDirectory
 ///   chain-TIME/base                written once those are complete
+///   chain-TIME/complete            empty; tells a lost base from one that was never written
 ///   chain-TIME/log-NUMBER-TIME     the commands since the previous segment, and a mark unless TIME is 0
 /// ```
 ///
@@ -17,7 +18,11 @@ import CycladesState
 ///   "cyclades archive\n"  u32 format  its content, in the encoding of states  u64 XXH3 of all that
 /// ```
 package enum ArchiveFormat {
-  struct Header: Codable { var cluster: String }
+  struct Header: Codable, Sendable {
+    var cluster: String
+    /// That of the first shard. It tells a cluster from one that has replaced it under the same name.
+    var history: UInt64
+  }
 
   /// A consistent cut, to which the shards can be replayed.
   struct Mark: Codable, Sendable {
@@ -44,6 +49,9 @@ package enum ArchiveFormat {
 
   package static let headerName = BackupDirectory.archiveHeader
   package static let baseName = "base"
+  static let completeName = "complete"
+  /// What is deleted first of a chain, in this order.
+  package static let markers = [completeName, baseName]
   /// A time is restored as of the last mark before it, unless that is older than this.
   static let markAgeMax: UInt64 = 5000
 

@@ -19,7 +19,7 @@ package struct ArchiveListing {
     package let segments: [(name: String, markedAt: UInt64)]
   }
 
-  /// Those with a base, the oldest first.
+  /// Those whose base was written, the oldest first.
   package let chains: [Chain]
   private let name: String
 
@@ -32,7 +32,7 @@ package struct ArchiveListing {
     chains = try names.sorted().filter { ArchiveFormat.time(ofChain: $0) != nil }.compactMap {
       chain in
       let files = try store.names(in: chain).sorted()
-      guard files.contains(ArchiveFormat.baseName) else { return nil }
+      guard files.contains(where: ArchiveFormat.markers.contains) else { return nil }
       let segments = files.compactMap { file in
         ArchiveFormat.segment(named: file).map { (file, $0.time) }
       }
@@ -98,6 +98,9 @@ package struct ArchiveReader {
     -> (content: Content, checksum: UInt64)
   {
     let path = "\(chain.name)/\(file)"
+    guard BackupDirectory(path: folder.path).has(path) else {
+      throw ArchiveFormat.damage("\(folder.name)/\(path) is missing")
+    }
     return try ArchiveFormat.decode(folder.read(path), of: "\(folder.name)/\(path)")
   }
 

@@ -1,7 +1,9 @@
 /// Takes, prolongs or ends an archiver's lease on a shard. It is logged.
 package struct ArchiveRenewal: Codable, Sendable {
   /// What a node answers for all shards. These values are on the wire.
-  package enum Answer: UInt8, Sendable { case granted, taken, unavailable, needsUpgrade, stopped }
+  package enum Answer: UInt8, Sendable {
+    case granted, taken, unavailable, needsUpgrade, stopped, resharded
+  }
 
   package let archiver: UInt64
   /// For a shard that begins one.

@@ -14,7 +14,7 @@ package protocol ArchiveStore: Sendable {
   func makeFolder(for chain: String) throws -> BackupDirectory
   /// Moves files of that folder into the archive.
   func publish(_ files: [String], of chain: String) throws
-  /// Removes the base's own file first, so that no chain looks whole that is not.
+  /// Removes its `ArchiveFormat.markers` first, so that no chain looks whole that is not.
   func remove(_ chain: String) throws
 }
 
@@ -56,7 +56,7 @@ package struct ArchiveFolder: ArchiveStore {
   }
 
   package func remove(_ chain: String) throws {
-    try? Files.remove("\(path)/\(chain)/\(ArchiveFormat.baseName)")
+    for file in ArchiveFormat.markers { try? Files.remove("\(path)/\(chain)/\(file)") }
     try Files.removeTree("\(path)/\(chain)")
   }
 

@@ -21,6 +21,10 @@ package struct Archiver: Sendable {
   fileprivate let renew: @Sendable (ArchiveRenewal) async -> ArchiveRenewal.Answer
   private let id: UInt64
   fileprivate let restorableAt = Lock<UInt64?>(nil)
+  /// Ends the run after its next mark.
+  private let isEnding = Lock(false)
+
+  private static let lastMarkTimeout = Duration.seconds(3)
 
   package init(
     _ coordinator: BackupCoordinator, store: any ArchiveStore, retention: Duration,
@@ -40,6 +44,7 @@ package struct Archiver: Sendable {
         return reply.first.flatMap(ArchiveRenewal.Answer.init) ?? .unavailable
       } catch {
         if link.isClosed { return .stopped }
+        if link.isOutdated { return .resharded }
         return (error as? ReplicationError)?.code == .incompatibleVersion
           ? .needsUpgrade : .unavailable
       }
@@ -52,21 +57,22 @@ package struct Archiver: Sendable {
       restorableAt: restorableAt.withLock { $0 }, isFinal: isFinal)
   }
 
-  /// Like `run`, and then lets another archiver begin at once.
+  /// Like `run`, but ends with a last mark, and then lets another archiver begin at once.
   package func runAndRelease(report: @escaping @Sendable (Event) -> Void)
     async throws(ReplicationError)
   {
-    var failure: ReplicationError?
-    do { try await run(report: report) } catch { failure = error }
-    // In a task of its own, which is not cancelled.
-    let release = Task.detached { _ = await renew(renewal(isFinal: true)) }
-    let timeout = Task.detached {
-      try await Task.sleep(for: .seconds(2))
-      release.cancel()
+    // These tasks are not cancelled with this one.
+    let archiving = Task { try await run(report: report) }
+    let result = await withTaskCancellationHandler {
+      await archiving.result
+    } onCancel: {
+      isEnding.withLock { $0 = true }
+      archiving.cancel(after: Self.lastMarkTimeout)
     }
+    let release = Task { _ = await renew(renewal(isFinal: true)) }
+    release.cancel(after: .seconds(2))
     await release.value
-    timeout.cancel()
-    if let failure { throw failure }
+    if case .failure(let error) = result { throw error as! ReplicationError }
   }
 
   /// Archives until the task is cancelled.
@@ -74,13 +80,15 @@ package struct Archiver: Sendable {
     guard retention >= .seconds(1) else {
       throw ReplicationError(.badConfiguration, "an archive must keep at least a second (not done)")
     }
-    while !Task.isCancelled {
+    while !Task.isCancelled, !isEnding.withLock({ $0 }) {
       do {
         try await withThrowingTaskGroup(of: Void.self) { copies in
           defer { copies.cancelAll() }
           let stretch = Stretch(self, report: report)
           while !Task.isCancelled {
-            if let copy = try await stretch.step() { copies.addTask(operation: copy) }
+            let isLast = isEnding.withLock { $0 }
+            if let copy = try await stretch.step(isLast: isLast) { copies.addTask(operation: copy) }
+            if isLast, stretch.isCurrent { return }
           }
         }
       } catch let gap as Stretch.Gap {
@@ -90,6 +98,15 @@ package struct Archiver: Sendable {
         let code = (error as? ReplicationError)?.code ?? .ioFailed
         throw ReplicationError(code, "cannot archive to \(store.name): \(error)")
       }
+    }
+  }
+}
+
+extension Task {
+  fileprivate func cancel(after delay: Duration) {
+    _ = Task<Void, any Error> {
+      try await Task<Never, Never>.sleep(for: delay)
+      cancel()
     }
   }
 }
@@ -110,6 +127,8 @@ private final class Stretch {
   private var renewsAt = Duration.zero, cutsAt = Duration.zero
   private var hasLease = false, isBusy = false
   private var refusals = 0
+  /// Whether the archive can restore all that was done before the last step.
+  private(set) var isCurrent = false
   /// For how many milliseconds the next cut may hold commands. It follows the duration of cuts, because
   /// each attempt that expires delays a mark.
   private var holdMax = BackupCoordinator.leaseMin
@@ -135,7 +154,9 @@ private final class Stretch {
   private var runtime: any BackupRuntime { coordinator.runtime }
 
   /// Returns the copy of a new base, to be run beside the next steps.
-  func step() async throws -> (@Sendable () async -> Void)? {
+  func step(isLast: Bool) async throws -> (@Sendable () async -> Void)? {
+    isCurrent = false
+    if isLast { cutsAt = min(cutsAt, runtime.now + Self.busyPause) }
     let pause = max(.zero, cutsAt - runtime.now)
     await runtime.sleep(for: isBusy ? min(pause, Self.busyPause) : pause)
     guard try await renewIfDue() else { return nil }
@@ -146,6 +167,7 @@ private final class Stretch {
     guard !pending.isEmpty, try await fetch(through: mark?.counts) else { return copy }
     if archiver.cutsByLogTime, copy == nil { mark?.counts = countsAtOneLogTime() }
     try await write(mark, isFirst: copy != nil)
+    isCurrent = mark != nil && chains.first !== copying
     return copy
   }
 
@@ -169,6 +191,9 @@ private final class Stretch {
         "a node may run Cyclades 0.4.0 or earlier, or the app has no actors. Start all nodes with this release"
       )
     case .stopped: throw ReplicationError(.notDone, "its node or client has stopped")
+    case .resharded:
+      throw ReplicationError(
+        .notDone, "the cluster has another number of shards now. Connect a new client")
     case .unavailable, .needsUpgrade:
       refusals += 1
       cutsAt = runtime.now + .milliseconds(500)
@@ -205,8 +230,8 @@ private final class Stretch {
       cut: captures.reduce(into: captures[0].cut) { $0.merge($1.cut) },
       counts: positions.map(\.count))
     if pending.isEmpty {
-      try await runtime.offload { [store = archiver.store] in try store.claim(for: mark.cut.cluster)
-      }
+      let header = ArchiveFormat.Header(cluster: mark.cut.cluster, history: positions[0].history)
+      try await runtime.offload { [store = archiver.store] in try store.claim(for: header) }
       histories = positions.map(\.history)
       pending = mark.counts.map { ArchivedCommands(after: $0) }
     }
@@ -238,6 +263,7 @@ private final class Stretch {
           let base = ArchiveFormat.Base(manifest: manifest, counts: mark.counts)
           try store.write(
             ArchiveFormat.encode(base).bytes, to: "\(chain.name)/\(ArchiveFormat.baseName)")
+          try store.write([], to: "\(chain.name)/\(ArchiveFormat.completeName)")
         }
         chain.copy.withLock { $0 = .success(manifest.byteCount) }
       } catch {
@@ -281,7 +307,8 @@ private final class Stretch {
             repeat {
               let position = ArchivePosition(history: history, count: all.through)
               guard let bytes = try await leaders.ask(.commands(after: position), of: shard) else {
-                throw Gap(cause: "shard \(shard) no longer has the commands that the archive needs")
+                throw Gap(
+                  cause: "the archiver has fallen behind shard \(shard), or that was replaced")
               }
               all.append(try StateCodec.codable().decode(bytes))
             } while all.through < end

@@ -11,6 +11,7 @@ package final class ClientLink: CallSink {
   private let dialer: Confined<ClientDialer>
   private let hasClosed = Atomic(false)
   private let readiness: Lock<Bool>
+  private let outdated: Lock<Bool>
   /// The number of groups that the cluster serves.
   package let groupCount: Int
 
@@ -39,6 +40,7 @@ package final class ClientLink: CallSink {
       throw ReplicationError(.ioFailed, "\(error)")
     }
     readiness = dialer.value.readiness
+    outdated = dialer.value.outdated
     switch await greetings.first(where: { _ in true }) ?? .failure(.cancelled) {
     case .success(let count): groupCount = count
     case .failure(let error):
@@ -53,6 +55,8 @@ package final class ClientLink: CallSink {
   package var isClosed: Bool { hasClosed.load(ordering: .relaxed) }
   /// Whether a node has accepted the current connection.
   package var isConnected: Bool { readiness.withLock { $0 } }
+  /// Whether the last node that it has reached has another number of groups, as after a restore.
+  package var isOutdated: Bool { outdated.withLock { $0 } }
   package var allRunCurrentRelease: Bool { false }
 
   package func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
@@ -135,6 +139,7 @@ final class ClientDialer: Endpoint {
   private var isReady = false { didSet { readiness.withLock { $0 = isReady } } }
   /// `isReady`, for other threads.
   let readiness = Lock(false)
+  let outdated = Lock(false)
   private var isClosed = false
   private var current = 0
   /// Since when the node has owed a frame.
@@ -331,6 +336,7 @@ final class ClientDialer: Endpoint {
   }
 
   private func greeted(groupCount count: Int) {
+    outdated.withLock { $0 = groupCount ?? count != count }
     if let groupCount, groupCount != count {
       return disconnect(
         "it has \(count) shards, but this client connected to a cluster with \(groupCount): "

@@ -413,7 +413,7 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   private static let knownSeeds: [ActorBug: UInt64] = [
     .staleCommit: 15, .staleRead: 152, .retryRunsTwice: 3, .timeoutRestartsShard: 5,
     .forgetsOutbox: 3, .repliesBeforeCommit: 2, .runDeletedEarly: 3, .damageIsAbsence: 13,
-    .lateClaim: 30,
+    .lateClaim: 30, .lostWakeUp: 92, .twoOwners: 2, .cutByLogTime: 3,
   ]
 
   @Test("planted bugs are found", arguments: ActorBug.allCases)

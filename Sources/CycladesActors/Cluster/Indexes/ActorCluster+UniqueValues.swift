@@ -8,6 +8,7 @@ extension ActorCluster {
   private static let claimAttemptsMax = 8
 
   nonisolated(nonsending) func performIndexCall(_ run: MethodRun, _ type: ActorType?) async {
+    run.turn.method = "indexes"
     var arguments = run.work.arguments.makeIterator()
     guard let call: IndexCall = try? arguments.next()?.decoded() else {
       return run.result = .failure(.unknownMethod, "upgrade node \(node)")

@@ -117,6 +117,7 @@ struct IndexDefinitions<Actor: DurableActor>: Sendable {
 
   /// The entries of a state, which are not checked yet.
   func values(of state: Actor.State) -> IndexEntries {
+    if isEmpty { return IndexEntries() }
     var output = Reply()
     output.reserve(64)
     for definition in all { definition.append(state, &output) }

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesState
 import FoundationEssentials
@@ -79,16 +80,23 @@ public struct IndexedKeys<Value: IndexValue>: AsyncSequence, Sendable {
     return (String(decoding: row[(input.offset + 1)...], as: UTF8.self), value)
   }
 
+  /// Tells a cursor that was cut short, which would continue at another place.
+  private static func checksum(of row: [UInt8]) -> [UInt8] {
+    let sum = WireHeader.checksum(ofBody: row.rawSpan, cluster: 0).low
+    return Reply.bytes { $0.append(littleEndian: UInt32(truncatingIfNeeded: sum)) }
+  }
+
   private static func cursor(of row: [UInt8]) -> String {
-    row.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    (row + checksum(of: row)).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
   }
 
   private func row(of cursor: String) throws -> [UInt8] {
     let digits = cursor.unicodeScalars.compactMap { $0.isASCII ? Character($0).hexDigitValue : nil }
-    let row = stride(from: 1, to: digits.count, by: 2).map {
+    let bytes = stride(from: 1, to: digits.count, by: 2).map {
       UInt8(digits[$0 - 1] << 4 | digits[$0])
     }
-    guard 2 * row.count == cursor.utf8.count, row.starts(with: prefix) else {
+    let row = Array(bytes.dropLast(4))
+    guard Self.cursor(of: row) == cursor, row.starts(with: prefix) else {
       throw misuse("the cursor is not that of a page of the index \"\(name)\"")
     }
     return row
@@ -178,11 +186,14 @@ private struct IndexMerge: Sendable {
         let isOld = error.code == .unknownMethod || error.code == .unknownActor
         guard error.code == .indexIncomplete, waited < min(fillWaitMax, cluster.options.callTimeout)
         else {
+          var reason = error.message
+          if isOld { reason = "its leader runs Cyclades 0.4.0 or earlier; upgrade all nodes" }
+          if error.code == .timeout, cluster.outlasts(error) {
+            reason = "no leader has answered within `callTimeout`"
+          }
           throw ActorError(
             isOld ? .indexIncomplete : error.code, call.actor, .notDone,
-            "the index \"\(name)\" of \(request.type!.text) was not read: "
-              + (isOld
-                ? "its leader runs Cyclades 0.4.0 or earlier; upgrade all nodes" : error.message))
+            "the index \"\(name)\" of \(request.type!.text) was not read: \(reason)")
         }
         let pause = .milliseconds(10) + waited / 4
         await cluster.tasks.sleep(pause)

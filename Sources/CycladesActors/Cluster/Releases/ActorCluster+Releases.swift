@@ -18,7 +18,8 @@ extension ActorCluster {
   ) async throws(ReplicationError) {
     let types = try ActorTypes(actors, options)
     try await types.checkMethods()
-    let reader = ReleaseReader(types, options)
+    var reader = ReleaseReader(types, options)
+    reader.runsIndexes = true
     var (count, messages, seenTypes) = (0, [String](), Set<String>())
     func note(_ problem: ReleaseProblem?) {
       guard let problem else { return }

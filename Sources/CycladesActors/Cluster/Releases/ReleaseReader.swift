@@ -56,6 +56,8 @@ extension AppStatus.ReleaseCheck {
 struct ReleaseReader: Sendable {
   let types: ActorTypes
   let options: ActorOptions
+  /// Not on a node, because the closure of an index may trap.
+  var runsIndexes = false
   private let offline: ActorCluster
 
   init(_ types: ActorTypes, _ options: ActorOptions) {
@@ -76,7 +78,7 @@ struct ReleaseReader: Sendable {
   nonisolated(nonsending) func problem(with state: StoredState, of actor: ActorAddress) async
     -> ReleaseProblem?
   {
-    do { try await types[actor.type]?.checkState(state, actor, offline) } catch {
+    do { try await types[actor.type]?.checkState(state, actor, offline, runsIndexes) } catch {
       return .state(actor, reason: "\(error)")
     }
     return nil

@@ -65,7 +65,7 @@ public struct ActorWatch<Element: Sendable>: AsyncSequence, Sendable {
           guard let found else { continue }
           read = found.next
           return found.element
-        } catch let error as ActorError where error.isTransient {
+        } catch let error as ActorError where cluster.outlasts(error) {
           await cluster.tasks.sleep(ActorWatch.retryDelay)
         }
       }

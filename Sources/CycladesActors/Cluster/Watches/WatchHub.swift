@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 
@@ -189,7 +190,7 @@ final class WatchHub: Sendable {
           ? try await cluster.runtime(of: shard).ask(call, of: UInt32(shard)).get(call.actor)
           : try await cluster.submit(call, to: shard)
         return try reply.decoded(droppingUnknownFields: true) as WatchReply
-      } catch let error as ActorError where error.isTransient {
+      } catch let error as ActorError where cluster.outlasts(error) {
         await cluster.tasks.sleep(Self.retryDelay)
       } catch {
         var failure = error as? ActorError ?? ActorError(.coding, call.actor, .notDone, "\(error)")
@@ -215,7 +216,9 @@ final class WatchHub: Sendable {
   }
 }
 
-extension ActorError {
-  /// Whether a read may succeed if it is only made again.
-  var isTransient: Bool { code == .timeout || code == .overloaded }
+extension ActorCluster {
+  /// Whether a read that has failed so may succeed if it is only made again.
+  func outlasts(_ error: ActorError) -> Bool {
+    (error.code == .timeout || error.code == .overloaded) && client?.link.isOutdated != true
+  }
 }

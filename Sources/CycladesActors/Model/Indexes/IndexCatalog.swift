@@ -20,6 +20,8 @@ struct IndexCatalog: Codable, Sendable {
     var visitedCount = 0
     /// Why it cannot end.
     var problem: String?
+    /// The key of an actor whose visit has crashed a node. Nothing is visited until it has changed.
+    var trapped: ExactString?
   }
 
   struct Entry: Codable, Sendable {

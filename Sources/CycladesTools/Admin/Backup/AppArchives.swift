@@ -92,7 +92,8 @@ extension RestoreCommand {
     for chain in chains {
       _ = try local.makeFolder(for: chain.name)
       let base = try store.names(in: chain.name).filter { name in
-        name == ArchiveFormat.baseName || name.hasPrefix("shard-") && Int(name.dropFirst(6)) != nil
+        ArchiveFormat.markers.contains(name)
+          || name.hasPrefix("shard-") && Int(name.dropFirst(6)) != nil
       }
       paths += (base + chain.segments.map(\.name)).map { "\(chain.name)/\($0)" }
     }
@@ -114,7 +115,11 @@ extension RestoreCommand {
   private func milliseconds(_ text: String) throws -> UInt64 {
     let style = Date.ISO8601FormatStyle(
       timeZoneSeparator: .colon, includingFractionalSeconds: text.contains("."))
-    guard let date = try? style.parse(text), date.timeIntervalSince1970 > 0 else {
+    // The parser carries a day too many into the next month.
+    let day = Date.ISO8601FormatStyle().year().month().day()
+    guard let date = try? style.parse(text), date.timeIntervalSince1970 > 0,
+      (try? day.format(day.parse(String(text.prefix(10))))) == String(text.prefix(10))
+    else {
       throw CommandFailure(
         "--at: '\(text)' is not a time with a zone, such as 2027-01-03T14:05:00Z")
     }

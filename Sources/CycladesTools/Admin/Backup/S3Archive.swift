@@ -56,7 +56,7 @@ struct S3Archive: ArchiveStore {
 
   func remove(_ chain: String) throws {
     let bucket = try bucket()
-    try bucket.remove("\(chain)/\(ArchiveFormat.baseName)")
+    for file in ArchiveFormat.markers { try bucket.remove("\(chain)/\(file)") }
     for file in try names(in: chain) { try bucket.remove("\(chain)/\(file)") }
   }
 
