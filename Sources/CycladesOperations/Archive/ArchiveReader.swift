@@ -98,10 +98,12 @@ package struct ArchiveReader {
     -> (content: Content, checksum: UInt64)
   {
     let path = "\(chain.name)/\(file)"
-    guard BackupDirectory(path: folder.path).has(path) else {
+    let bytes: [UInt8]
+    do { bytes = try folder.read(path) } catch {
+      if try folder.names(in: chain.name).contains(file) { throw error }
       throw ArchiveFormat.damage("\(folder.name)/\(path) is missing")
     }
-    return try ArchiveFormat.decode(folder.read(path), of: "\(folder.name)/\(path)")
+    return try ArchiveFormat.decode(bytes, of: "\(folder.name)/\(path)")
   }
 
   private func forEachPart(

@@ -188,7 +188,7 @@ private struct IndexMerge: Sendable {
         else {
           var reason = error.message
           if isOld { reason = "its leader runs Cyclades 0.4.0 or earlier; upgrade all nodes" }
-          if error.code == .timeout, cluster.outlasts(error) {
+          if error.code == .timeout, cluster.client?.link.isOutdated != true {
             reason = "no leader has answered within `callTimeout`"
           }
           throw ActorError(

@@ -65,7 +65,8 @@ public struct ActorWatch<Element: Sendable>: AsyncSequence, Sendable {
           guard let found else { continue }
           read = found.next
           return found.element
-        } catch let error as ActorError where cluster.outlasts(error) {
+        } catch {
+          if let error = cluster.lastingError(for: error, of: actor) { throw error }
           await cluster.tasks.sleep(ActorWatch.retryDelay)
         }
       }

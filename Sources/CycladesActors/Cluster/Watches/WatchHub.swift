@@ -190,9 +190,11 @@ final class WatchHub: Sendable {
           ? try await cluster.runtime(of: shard).ask(call, of: UInt32(shard)).get(call.actor)
           : try await cluster.submit(call, to: shard)
         return try reply.decoded(droppingUnknownFields: true) as WatchReply
-      } catch let error as ActorError where cluster.outlasts(error) {
-        await cluster.tasks.sleep(Self.retryDelay)
       } catch {
+        guard let error = cluster.lastingError(for: error, of: call.actor) else {
+          await cluster.tasks.sleep(Self.retryDelay)
+          continue
+        }
         var failure = error as? ActorError ?? ActorError(.coding, call.actor, .notDone, "\(error)")
         if failure.code == .unknownMethod || failure.code == .unknownActor {
           failure = ActorError(
@@ -217,8 +219,14 @@ final class WatchHub: Sendable {
 }
 
 extension ActorCluster {
-  /// Whether a read that has failed so may succeed if it is only made again.
-  func outlasts(_ error: ActorError) -> Bool {
-    (error.code == .timeout || error.code == .overloaded) && client?.link.isOutdated != true
+  /// The error with which a watch ends; `nil` if its request may succeed when it is only made again.
+  func lastingError(for error: any Error, of actor: ActorAddress) -> (any Error)? {
+    guard let code = (error as? ActorError)?.code, code == .timeout || code == .overloaded else {
+      return error
+    }
+    guard client?.link.isOutdated == true else { return nil }
+    return ActorError(
+      .interrupted, actor, .notDone,
+      "the cluster has another number of shards now; connect a new client")
   }
 }
