@@ -57,7 +57,10 @@ import Testing
     for cluster in [client] + clusters { await cluster.stop() }
 
     let files = FileManager.default
-    let chain = try archive + "/" + files.contentsOfDirectory(atPath: archive).max()!
+    let chain =
+      try archive + "/" + files.contentsOfDirectory(atPath: archive).filter {
+        $0.hasPrefix("chain")
+      }.max()!
     for name in try files.contentsOfDirectory(atPath: chain) where name != "complete" {
       let file = URL(filePath: "\(chain)/\(name)")
       let whole = try Data(contentsOf: file)
