@@ -61,7 +61,9 @@ final class SimulatedNodes {
   ) throws {
     self.isPlanned = isPlanned
     rollout = next.map { Rollout(from: (types, options), to: $0) }
-    restore = backup.map { AppRestore(actorsFrom: $0, types, options) }
+    restore = backup.map {
+      AppRestore(actorsFrom: $0, types: types.names, hasIndexes: types.hasIndexes, options)
+    }
     (self.types, self.options, self.folder) = (types, options, folder)
     world = World(.init(seed: seed, hosts: Self.hostCount))
     (start, random) = (world.now, SplitMix(seed: seed))

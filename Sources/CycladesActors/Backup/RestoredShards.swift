@@ -91,12 +91,14 @@ extension TurnEffects.Timer {
 }
 
 extension AppRestore {
-  package init(actorsFrom path: String, _ actors: ActorTypes, _ options: ActorOptions) {
-    let types = actors.names.union(options.retiredTypes)
+  /// - Parameter types: The names of the app's actor types.
+  package init(
+    actorsFrom path: String, types: Set<String>, hasIndexes: Bool, _ options: ActorOptions
+  ) {
     self.init(from: path) { backup, folder, progress in
       try backup.check(isOfActors: true, appVersion: options.appVersion)
       // Unique values are claimed only from that version on.
-      if actors.all.contains(where: { !$0.indexes.isEmpty }) { folder.requireRunsVersion() }
+      if hasIndexes { folder.requireRunsVersion() }
       let cut = backup.manifest.cut
       var shards = RestoredShards(
         in: folder, options, appVersion: cut.appVersion, time: cut.time)

@@ -38,8 +38,11 @@ extension ActorCluster {
     defer { monitor.endStart() }
     if let backup {
       try options.validate()
+      let types = try ActorTypes(actors)
       try await configuration.run(
-        AppRestore(actorsFrom: backup, ActorTypes(actors), options),
+        AppRestore(
+          actorsFrom: backup, types: types.names.union(options.retiredTypes),
+          hasIndexes: types.hasIndexes, options),
         layout: (options.shards, options.replicationFactor))
     }
     return try await start(configuration, actors: actors, options: options)

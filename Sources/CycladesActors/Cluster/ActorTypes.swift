@@ -30,6 +30,7 @@ package struct ActorTypes: Sendable {
   }
 
   package var names: Set<String> { Set(byName.keys) }
+  package var hasIndexes: Bool { all.contains { !$0.indexes.isEmpty } }
 
   var kinds: [String: ActorKind] {
     Dictionary(

@@ -38,9 +38,21 @@ struct SortedChanges: Sendable {
     row + 2..<row + 2 + Int(page.rawSpan.littleEndianInteger(at: row, as: UInt16.self)!)
   }
 
+  /// Keys are short, so a call of `memcmp` would cost more than the words that decide.
+  @inline(__always) private static func precedes(_ a: RawSpan, _ b: RawSpan) -> Bool {
+    var offset = 0
+    while let x = a.littleEndianInteger(at: offset, as: UInt64.self),
+      let y = b.littleEndianInteger(at: offset, as: UInt64.self)
+    {
+      if x != y { return x.byteSwapped < y.byteSwapped }
+      offset += 8
+    }
+    return a.precedes(key: b)
+  }
+
   private func precedes(_ key: RawSpan, page index: Int) -> Bool {
     let page = pages[index]
-    return key.precedes(key: page.rawSpan.extracting(Self.keyRange(at: 0, in: page)))
+    return Self.precedes(key, page.rawSpan.extracting(Self.keyRange(at: 0, in: page)))
   }
 
   private static func head(of page: [UInt8]) -> Head {
@@ -68,7 +80,7 @@ struct SortedChanges: Sendable {
     while row < page.count {
       let range = keyRange(at: row, in: page)
       let own = page.rawSpan.extracting(range)
-      if !own.precedes(key: key) { return (row, own.hasSameBytes(as: key) ? range : nil) }
+      if !precedes(own, key) { return (row, own.hasSameBytes(as: key) ? range : nil) }
       row = range.upperBound + 1
     }
     return (row, nil)
