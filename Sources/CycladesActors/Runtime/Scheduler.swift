@@ -233,7 +233,7 @@ final class Scheduler {
       activation.footprint.bufferedAt = replica.runs.sealCount
     case .runs(var lookup):
       guard lookup.finishWithoutReading(), lookup.value == nil, lookup.deltas.isEmpty else {
-        read(lookup, into: activation)
+        readState(lookup, into: activation)
         break
       }
       loaded(nil, into: activation)
@@ -248,33 +248,17 @@ final class Scheduler {
     weigh(activation)
   }
 
-  private func read(_ lookup: RunLookup, into activation: Activation) {
-    activation.load = .reading
-    readingCount += 1
-    var isInline = true
-    runtime.reader.finish(lookup) { found in
+  private func readState(_ lookup: RunLookup, into activation: Activation) {
+    read(lookup, for: activation) { found in
       let deltas = found.deltas
       let state = (found.value ?? (deltas.isEmpty ? nil : .empty))?.withBytes {
         StoredState(row: $0, deltas: deltas.rawSpan)
       }
-      return (state: state, deltaByteCount: deltas.count, readCount: found.readCount)
-    } done: { [self] result in
-      if isStopped { return }
-      switch result {
-      case .success(let found):
-        loaded(found.state, into: activation)
-        activation.footprint.deltaByteCount = found.deltaByteCount
-        runtime.coldReadCounts[Int(shard)] += found.readCount
-      case .failure where runtime.bug == .damageIsAbsence: loaded(nil, into: activation)
-      case .failure(let error) where error.isPermanent:
-        activation.storedState = .failure(error)
-        activation.load = .done
-      case .failure: return awaitRepair(activation)
-      }
-      readingCount -= 1
-      if !isInline { wake(activation) }
+      return (state: state, deltaByteCount: deltas.count)
+    } use: { [self] found in
+      loaded(found.state, into: activation)
+      activation.footprint.deltaByteCount = found.deltaByteCount
     }
-    isInline = false
   }
 
   /// False if they are not known yet, or are lost.
@@ -286,16 +270,30 @@ final class Scheduler {
       activation.indexEntries = entries
       return true
     }
+    read(lookup, for: activation, decode: { $0.value }) { found in
+      activation.indexEntries = IndexEntries(bytes: found ?? .empty)
+      activation.load = .none
+    }
+    return activation.indexEntries != nil
+  }
+
+  /// Reads a row from the runs, and wakes the activation if that had to wait for the disk.
+  private func read<Row: Sendable>(
+    _ lookup: RunLookup, for activation: Activation,
+    decode: @escaping @Sendable (RunLookup) -> Row, use: @escaping (Row) -> Void
+  ) {
     activation.load = .reading
     readingCount += 1
     var isInline = true
-    runtime.reader.finish(lookup, decode: { $0 }) { [self] result in
+    runtime.reader.finish(lookup) {
+      (row: decode($0), readCount: $0.readCount)
+    } done: { [self] result in
       if isStopped { return }
       switch result {
       case .success(let found):
-        activation.indexEntries = IndexEntries(bytes: found.value ?? .empty)
-        activation.load = .none
+        use(found.row)
         runtime.coldReadCounts[Int(shard)] += found.readCount
+      case .failure where runtime.bug == .damageIsAbsence: loaded(nil, into: activation)
       case .failure(let error) where error.isPermanent:
         activation.storedState = .failure(error)
         activation.load = .done
@@ -305,7 +303,6 @@ final class Scheduler {
       if !isInline { wake(activation) }
     }
     isInline = false
-    return activation.indexEntries != nil
   }
 
   private func awaitRepair(_ activation: Activation) {
