@@ -247,6 +247,23 @@ void cyc_connection_abort(cyc_reactor *r, cyc_connection *c, cyc_close_reason re
   cyc_mark_dirty(r, c);
 }
 
+// A send or a receive has failed.
+void cyc_connection_on_error(cyc_reactor *r, cyc_connection *c, int error) {
+  cyc_close_reason reason = cyc_reason_of(error);
+  if (reason != CYC_CLOSE_RESET || !c->outlives_reset || c->state != CYC_OPEN) {
+    cyc_connection_abort(r, c, reason, error);
+    return;
+  }
+  if (!c->is_reset) count_reason(&r->statistics, reason);
+  c->is_reset = true;
+  cyc_mark_dirty(r, c);
+}
+
+void cyc_connection_outlive_reset(cyc_reactor *r, uint64_t id, bool outlives) {
+  cyc_connection *c = cyc_find_open(r, id);
+  if (c) c->outlives_reset = outlives;
+}
+
 // Like an abort, but first flushes pending output, such as a TLS alert.
 void cyc_connection_refuse(cyc_reactor *r, cyc_connection *c, cyc_close_reason reason, int error) {
   if (c->accepted && !c->opened) cyc_emit_for(r, CYC_EVENT_REFUSED, c)->result = error;
@@ -293,6 +310,11 @@ bool cyc_connection_peer(const cyc_reactor *r, uint64_t id, cyc_address *out) {
 bool cyc_connection_has_ended(const cyc_reactor *r, uint64_t id) {
   const cyc_connection *c = cyc_find(r, id);
   return !c || c->input_over || (c->fd >= 0 && r->sockets->has_ended(r, c->fd));
+}
+
+bool cyc_connection_is_reset(const cyc_reactor *r, uint64_t id) {
+  const cyc_connection *c = cyc_find(r, id);
+  return c && c->is_reset;
 }
 
 bool cyc_connection_is_transferring(const cyc_reactor *r, uint64_t id, uint32_t within_ms) {

@@ -102,6 +102,8 @@ typedef struct cyc_connection {
   bool input_over_settled : 1;
   bool finishing : 1;    // half-closing: takes no new output, but sends what is queued
   bool output_over : 1;  // we finished sending
+  bool outlives_reset : 1;  // after a reset, the input that has arrived is still delivered
+  bool is_reset : 1;        // ... and output is discarded
   bool torn_down : 1;    // operations are being cancelled
   bool above_high : 1;
   bool awaits_empty : 1;  // emit DRAINED when the queue is empty
@@ -268,6 +270,7 @@ cyc_event *cyc_emit_for(cyc_reactor *r, cyc_event_kind kind, const cyc_connectio
 cyc_connection *cyc_connection_take(cyc_reactor *r, int fd, cyc_state state, uint32_t frame_max,
                                     uint64_t user);
 void cyc_connection_abort(cyc_reactor *r, cyc_connection *c, cyc_close_reason reason, int error);
+void cyc_connection_on_error(cyc_reactor *r, cyc_connection *c, int error);
 void cyc_connection_refuse(cyc_reactor *r, cyc_connection *c, cyc_close_reason reason, int error);
 void cyc_connection_open(cyc_reactor *r, cyc_connection *c);
 void cyc_connection_release(cyc_reactor *r, cyc_connection *c);

@@ -182,8 +182,15 @@ uint64_t cyc_send_queued(const cyc_reactor *r, uint64_t id) {
 
 // ------------------------------------------------------------------------------------- sending
 
+static void discard_after_reset(cyc_reactor *r, cyc_connection *c) {
+  cyc_send_discard(c);
+  if (c->above_high || c->awaits_empty) cyc_emit_for(r, CYC_EVENT_DRAINED, c);
+  c->above_high = c->awaits_empty = false;
+}
+
 bool cyc_send_serve(cyc_reactor *r, cyc_connection *c) {
-  if (c->sending) return true;
+  if (c->is_reset && !c->sending) discard_after_reset(r, c);
+  if (c->sending || c->is_reset) return true;
   bool has_output = c->queue_count > 0;
   if (CYC_IS_SECURED(c)) has_output = cyc_session_fill(r, c);
   if (!has_output) return true;
@@ -263,7 +270,7 @@ void cyc_send_on_done(cyc_reactor *r, cyc_connection *c, int result) {
   }
   if (result < 0) {
     if (result != -EINTR && result != -EAGAIN && result != -ECANCELED) {
-      cyc_connection_abort(r, c, cyc_reason_of(-result), -result);
+      cyc_connection_on_error(r, c, -result);
     }
     cyc_mark_dirty(r, c);
     return;

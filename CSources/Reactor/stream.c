@@ -162,7 +162,9 @@ void cyc_stream_on_receive(cyc_reactor *r, cyc_connection *c, int result, cyc_bl
     r->starved_lately = true;
     if (!more && !c->starved && !c->greedy && wants_input(c)) queue_up(r, c);
   } else if (result != -ECANCELED && result != -EINTR && result != -EAGAIN) {
-    cyc_connection_abort(r, c, cyc_reason_of(-result), -result);
+    cyc_connection_on_error(r, c, -result);
+    // The kernel reports the error after all input that has arrived.
+    if (c->is_reset) cyc_input_end(r, c);
   }
 }
 

@@ -7,9 +7,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-/* The highest values to which glibc raises its thresholds by itself. */
-enum { MAPPED_MIN = 32 << 20, TOP_MAX = 64 << 20 };
-/* Just below their initial values. */
+/* The highest value to which glibc raises its trim threshold by itself. */
+enum { TOP_MAX = 64 << 20 };
+/* Just below the initial values of both thresholds. */
 enum { BLOCK = 120 << 10 };
 
 static atomic_bool is_tuned;
@@ -28,20 +28,10 @@ size_t cyc_table_extend_heap(void) {
 void cyc_table_tune_allocator(void) {
 #ifdef __GLIBC__
   mallopt(M_MXFAST, 0);
-  mallopt(M_MMAP_THRESHOLD, MAPPED_MIN);
+  mallopt(M_MMAP_THRESHOLD, CYC_MAPPED_MIN);
   mallopt(M_TRIM_THRESHOLD, TOP_MAX);
 #endif
   is_tuned = true;
 }
 
-void cyc_table_release_memory(void) {
-#ifdef __GLIBC__
-  malloc_trim(0);
-  if (!is_tuned) return;
-  /* That leaves the top of a thread's heap, which only freeing a large block trims. */
-  mallopt(M_TRIM_THRESHOLD, 0);
-  void *volatile block = malloc(BLOCK);
-  free(block);
-  mallopt(M_TRIM_THRESHOLD, TOP_MAX);
-#endif
-}
+bool cyc_table_is_allocator_tuned(void) { return is_tuned; }

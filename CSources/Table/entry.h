@@ -161,6 +161,9 @@ void *cyc_table_allocate(void *old, size_t bytes);
 
 /* Prepares the heap for more allocations, and returns for how many bytes. */
 size_t cyc_table_extend_heap(void);
+bool cyc_table_is_allocator_tuned(void);
+/* The highest value to which glibc raises its mmap threshold by itself. */
+enum { CYC_MAPPED_MIN = 32 << 20 };
 
 /* Says that memory is exhausted, and aborts. */
 _Noreturn void cyc_table_exhausted(size_t bytes);

@@ -21,6 +21,10 @@ def memory(node, field="RssAnon"):
     return int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) << 10
 
 
+def faults(node):
+    return int(Path(f"/proc/{node.process.pid}/stat").read_text().rsplit(")", 1)[1].split()[7])
+
+
 def store(client, keys, size, **options):
     pipeline = client.pipeline(transaction=False)
     for key in keys:
@@ -189,6 +193,22 @@ class CacheTest(NodeTest):
         self.assertLess(memory(nodes[2], "VmHWM") - before, size / 3)
         client.flushall()
         wait_for(lambda: all(memory(node) - empty < size / 4 for node in nodes))
+
+    def test_gaps_between_keys_are_returned_once(self):
+        (node,) = self.nodes(1, *self.shape)
+        client, count, size = node.client(), 5000, 40_000
+        fill = "redis.call('SETRANGE', KEYS[1], 0, string.rep('x', ARGV[1])) redis.call('SET', KEYS[2], string.rep('y', 600))"
+        for number in range(count):
+            client.eval(fill, 2, f"{{{number}}}page", f"{{{number}}}user", size)
+        full = memory(node)
+        client.delete(*(f"{{{number}}}page" for number in range(count)))
+        wait_for(lambda: full - memory(node) > 0.7 * count * size)
+        self.assertTrue(client.memory_purge())
+        # A pass ends by mapping blocks, whose first page faults.
+        time.sleep(3)
+        before = faults(node)
+        time.sleep(5)
+        self.assertLess(faults(node) - before, 50)
 
 
 class ShardedCacheTest(CacheTest):

@@ -262,6 +262,13 @@ cyc_close_reason cyc_connection_reason(const cyc_reactor *reactor, uint64_t id, 
 /// undelivered. Makes a system call.
 bool cyc_connection_has_ended(const cyc_reactor *reactor, uint64_t id);
 
+/// Keeps a stream connection open after its peer has reset it. The input that has arrived is then
+/// delivered up to INPUT_ENDED, and output is discarded.
+void cyc_connection_outlive_reset(cyc_reactor *reactor, uint64_t id, bool outlives);
+
+/// Whether it has outlived a reset.
+bool cyc_connection_is_reset(const cyc_reactor *reactor, uint64_t id);
+
 /// Whether the connection has a backlog, which the peer's machine has acknowledged part of within
 /// the last `within_ms`. That tells a slow link from a dead one.
 bool cyc_connection_is_transferring(const cyc_reactor *reactor, uint64_t id, uint32_t within_ms);

@@ -70,8 +70,18 @@ typedef void (*cyc_table_visitor)(void *context, const cyc_table_item *item);
  */
 void cyc_table_tune_allocator(void);
 
-/* Returns the allocator's free pages to the system. Other threads' allocations wait meanwhile. */
-void cyc_table_release_memory(void);
+/* A pass that returns the free pages of the calling thread's heap to the system; see trim.c. */
+typedef struct cyc_trim {
+  void *held;
+  size_t size;
+  size_t bytes_left;
+} cyc_trim;
+
+cyc_trim cyc_trim_begin(void);
+/* Returns true while steps remain. Without cyc_table_tune_allocator, one step trims all heaps. */
+bool cyc_trim_step(cyc_trim *trim);
+/* Frees what an unfinished pass holds. */
+void cyc_trim_end(cyc_trim *trim);
 
 /* `seed` seeds the hash; replicas of one shard use the same one. A client that knows it can choose
  * colliding keys, which makes lookups linear (hash flooding). */

@@ -16,8 +16,10 @@ final class CommandRunner: ServerCommandRunner {
     var areReporting = false
     /// The other nodes that take part in a ``FanOutCommand``, besides this node's other reactors.
     var fanOut: (peers: [NodeID], timeout: ClusterQueries.Timeout)?
+    /// Whether all reactors of this node return their freed memory.
+    var arePurging = false
 
-    var isEmpty: Bool { !areReporting && fanOut == nil }
+    var isEmpty: Bool { !areReporting && fanOut == nil && !arePurging }
   }
 
   private let table = ServerCommands()
@@ -106,6 +108,10 @@ final class CommandRunner: ServerCommandRunner {
           arrived()
         }
       }
+      if participants.arePurging {
+        outstanding += 1
+        client.node.memory.purge(arrived)
+      }
       if let (peers, timeout) = participants.fanOut {
         outstanding += 1
         let question: [UInt8] = [client.port == .sentinel ? 1 : 0] + request
@@ -172,6 +178,8 @@ final class CommandRunner: ServerCommandRunner {
   ) -> Participants {
     var participants = Participants(
       areReporting: siblings != nil && needsReports(command, arguments))
+    participants.arePurging =
+      command.name == "memory" && arguments.count == 2 && arguments.equals(1, "PURGE")
     if let fanOut = command.fanOut(arguments) {
       let peers = queries.peers(for: client).filter { fanOut.concerns($0) }
       if siblings != nil || !peers.isEmpty { participants.fanOut = (peers, fanOut.timeout) }

@@ -42,9 +42,8 @@ extension ServerCommands {
     case "MALLOC-STATS":
       // Redis' reply with glibc's allocator.
       reply.appendBulk("Stats not supported for the current allocator")
-    case "PURGE":
-      StoreShard.releaseFreeMemory()
-      reply.appendOK()
+    // The `CommandRunner` has waited for it.
+    case "PURGE": reply.appendOK()
     default: throw .badSubcommand
     }
   }

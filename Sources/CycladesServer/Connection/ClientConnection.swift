@@ -115,6 +115,8 @@ final class ClientConnection {
     wantsStrictOrder =
       port == .plain && configuration.pipelineOrder == .connection
       && configuration.plantedBug != .unorderedPipeline
+    // The first reply to a client that has exited causes a reset. The rest of its pipeline must run.
+    reactor.outliveReset(connection, true)
   }
 
   /// The number of commands whose replies have not been sent.
@@ -347,8 +349,8 @@ final class ClientConnection {
   func wait(for barrier: Barrier) {
     self.barrier = barrier
     pause = .barrier
-    // A blocking command may wait for ever, so the socket is still read to notice a disconnect.
-    if !isBlocked { reactor.pauseReading(connection) }
+    // A blocking command may wait for ever, so the socket is still read, and a disconnect closes it.
+    isBlocked ? reactor.outliveReset(connection, false) : reactor.pauseReading(connection)
   }
 
   /// Reserves the reply of a command that needs work outside the shards, and waits for
@@ -366,7 +368,10 @@ final class ClientConnection {
   func isWaiting(for sequence: UInt64) -> Bool { barrier?.sequence == sequence && isRegistered }
 
   /// Lifts the barrier of a blocking command, which its handler then completes.
-  func unblock() { barrier = nil }
+  func unblock() {
+    barrier = nil
+    reactor.outliveReset(connection, true)
+  }
 
   /// Resumes parsing if the reason for the pause is gone.
   func resumeIfPossible() {

@@ -53,6 +53,13 @@ package final class HostedStore {
     }
   }
 
+  /// The keys that this node's replicas would evict first, with their coldness.
+  package func victims(_ policy: MemoryPolicy) -> [(key: [UInt8], coldness: Double)] {
+    node.cluster.localShards.flatMap {
+      $0.offer(.max, policy).victims.map { ($0.key, $0.coldness) }
+    }
+  }
+
   /// The digest of this node's replica of a shard; `nil` if it has none.
   package func digest(of shard: UInt32) -> UInt64? { node.cluster.host.shard(shard)?.digest }
 

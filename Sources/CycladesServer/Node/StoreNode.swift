@@ -94,7 +94,8 @@ final class StoreNode {
     feed = CommandFeed(clients)
     access = AccessControl(
       users, clients: clients, siblings: Siblings(siblings) { $0.access.stored })
-    memory = MemoryManager(clients, admission: admission, host: siblings)
+    memory = MemoryManager(
+      clients, admission: admission, host: siblings, siblings: Siblings(siblings) { $0.memory })
     pubSub = PubSub(
       clients, queries: queries, barrier: peerBarrier, siblings: Siblings(siblings) { $0.pubSub })
     keyspaceEvents = KeyspaceEvents(cluster, pubSub: pubSub)
@@ -102,7 +103,9 @@ final class StoreNode {
       clients, events: keyspaceEvents, queries: queries,
       siblings: Siblings(siblings) { $0.tracking })
     let directory = ScriptDirectory(cluster, siblings: Siblings(siblings) { $0.scripts.directory })
-    scripts = Scripts(cluster, directory: directory, router: router, access: access, pubSub: pubSub)
+    scripts = Scripts(
+      cluster, directory: directory, router: router, admission: admission, access: access,
+      pubSub: pubSub)
     transactions = Transactions(
       clients, admission: admission, router: router, scripts: scripts, tracking: tracking,
       runner: commands)

@@ -13,48 +13,56 @@ final class CommandQueue {
     /// The one shard of a command that is too large for a log entry.
     var uploadTarget: UInt32?
     /// The source of a script that is called by digest.
-    var source: [UInt8]?
-
-    var isPipelinable: Bool {
-      uploadTarget == nil && packed.count <= Pipeline.commandBytesMax
-        && PackedCommand.command(of: packed)?.isPipelinable == true
-    }
+    var source: ScriptDigest?
+    /// Only the node knows whether a script needs more than its keys, and has admitted it to a run if not.
+    var wasInRun = false
   }
+
+  typealias ScriptDigest = (digest: UInt64, bytes: [UInt8])
 
   /// Commands that can run as one pipeline.
   struct Run {
     var pipeline = Pipeline()
     var contexts: [RequestContext] = []
-    var sources: [[UInt8]] = []
     /// Where their keys are.
     var destination: Destination?
 
-    /// Accounts for the command that was just packed.
-    mutating func add(_ context: RequestContext, isRead: Bool, to next: Destination) {
+    /// Accounts for the item that was just packed.
+    @inline(__always)
+    mutating func add(_ context: RequestContext, _ traits: Pipeline.Traits, to next: Destination) {
       contexts.append(context)
-      pipeline.count += 1
-      if !isRead { pipeline.isRead = false }
+      pipeline.note(traits)
       destination = destination ?? next == next ? next : .severalShards
     }
 
+    mutating func append(
+      _ packed: [UInt8], _ source: ScriptDigest?, _ context: RequestContext,
+      _ traits: Pipeline.Traits, to next: Destination
+    ) {
+      pipeline.items.append(sized: packed.rawSpan)
+      if let source { pipeline.sources[source.digest] = source.bytes }
+      add(context, traits, to: next)
+    }
+
+    /// Whether it is one script or block across shards. Alone, that can join a group or read without locks.
+    var isLoneTransaction: Bool {
+      pipeline.count == 1 && pipeline.traits.isCompound && destination == .severalShards
+    }
+
     var items: [Item] {
-      var (items, sources) = ([Item](), sources[...])
-      let bytes = pipeline.commands.bytes
-      _ = SizedItems.forEach(bytes.rawSpan) {
-        let packed = [UInt8](copying: $0)
-        let source = PackedCommand.command(of: packed) == nil ? sources.popFirst() : nil
-        items.append(Item(packed: packed, context: contexts[items.count], source: source))
+      var items: [Item] = []
+      pipeline.forEachItem {
+        items.append(Item(packed: $0, context: contexts[items.count], source: $1, wasInRun: true))
       }
       return items
     }
 
     /// Keeps the buffers unless they are large, since thousands of connections may be idle.
     mutating func removeAll() {
-      guard pipeline.commands.byteCount <= 16 << 10 else { return self = Run() }
-      pipeline.commands.removeAll()
+      guard pipeline.items.byteCount <= 16 << 10 else { return self = Run() }
+      pipeline.removeAll()
       contexts.removeAll(keepingCapacity: true)
-      sources.removeAll(keepingCapacity: true)
-      (pipeline.count, pipeline.isRead, destination) = (0, true, nil)
+      destination = nil
     }
   }
 
@@ -81,15 +89,24 @@ final class CommandQueue {
 
   func mayWait(_ context: RequestContext) -> Bool { overdue.map { $0.b < context.b } ?? true }
 
+  func isFull(_ run: borrowing Run) -> Bool {
+    run.pipeline.count >= countMax || run.pipeline.items.byteCount >= Self.bytesMax
+  }
+
   func sealIfFull() {
-    guard open.pipeline.count >= countMax || open.pipeline.commands.byteCount >= Self.bytesMax
-    else { return }
-    sealed.append(exchange(&open, with: Run()))
+    if isFull(open) { sealed.append(exchange(&open, with: Run())) }
   }
 
   /// Makes the first run the running one.
   func takeRun() {
     if let run = sealed.popFirst() { running = run } else { swap(&running, &open) }
+  }
+
+  /// Puts the commands of the running one back, as items.
+  func returnRun() {
+    unpack()
+    items.prepend(contentsOf: running.items)
+    running.removeAll()
   }
 
   /// Turns all waiting runs into items.

@@ -6,8 +6,8 @@ import DequeModule
 /// Passes commands to the transaction coordinator, in the order of their connection: those with keys
 /// of several shards, those that a shard has deferred, and all that follow either in a pipeline.
 ///
-/// A connection's queue starts once none of its commands is in flight to a shard. Consecutive simple
-/// commands then run together, and any other alone.
+/// A connection's queue starts once none of its commands is in flight to a shard. Consecutive items
+/// of a `Pipeline` then run together, and any other command alone.
 final class CommandSequencer {
   private typealias Item = CommandQueue.Item
 
@@ -35,15 +35,15 @@ final class CommandSequencer {
 
   /// The same for a command of a `Pipeline`, which `pack` adds to a run.
   ///
-  /// - Parameter shard: that of its first key.
+  /// - Parameter shard: the one whose load it adds to, if any.
   @inline(__always)
   func append(
-    of client: ClientConnection, in shard: UInt32, _ pack: (inout CommandQueue.Run) -> Void
+    of client: ClientConnection, in shard: UInt32?, _ pack: (inout CommandQueue.Run) -> Void
   ) {
     let queue = queue(of: client)
     pack(&queue.open)
     queue.sealIfFull()
-    cluster.rebalancer?.shardLoad?.note(shard, isPinned: true)
+    if let shard { cluster.rebalancer?.shardLoad?.note(shard, isPinned: true) }
     if !queue.isAwake, !queue.isRunning { wake(client) }
   }
 
@@ -113,12 +113,14 @@ final class CommandSequencer {
 
   private func start(_ queue: CommandQueue, of client: ClientConnection) {
     queue.isRunning = true
-    guard let first = queue.items.popFirst() else {
+    if queue.items.isEmpty {
       queue.takeRun()
       client.pipelinesAcrossShards =
         queue.running.pipeline.count > 2 && queue.running.destination == .severalShards
-      return startRun(queue, isDeferred: false)
+      guard queue.running.isLoneTransaction else { return startRun(queue, isDeferred: false) }
+      queue.returnRun()
     }
+    let first = queue.items.removeFirst()
     // A shard's fence prevents this, except for reads after a failover, or if this node was unaware
     // of the cluster's shards. Running the command now would break the order.
     func isOvertaken(_ item: Item) -> Bool {
@@ -132,22 +134,20 @@ final class CommandSequencer {
       finish(queue, connection, result)
     }
     if isOvertaken(first) { return done(.timedOut) }
-    var (batch, byteCount) = ([first], first.packed.count)
-    while first.isPipelinable, batch.count < queue.countMax, byteCount < CommandQueue.bytesMax,
-      let next = queue.items.first, next.isPipelinable, !isOvertaken(next)
-    {
-      byteCount += next.packed.count
-      batch.append(queue.items.removeFirst())
-    }
-    if batch.count > 1 {
-      for item in batch {
-        let packed = item.packed
-        queue.running.pipeline.commands.append(sized: packed.rawSpan)
-        queue.running.add(
-          item.context, isRead: PackedCommand.command(of: item.packed)?.isValidatable == true,
-          to: .severalShards)
+    if !queue.items.isEmpty, let firstTraits = traits(of: first, client) {
+      func append(_ item: Item, _ traits: Pipeline.Traits) {
+        queue.running.append(item.packed, item.source, item.context, traits, to: .severalShards)
       }
-      return startRun(queue, isDeferred: first.deferredBy != nil)
+      append(first, firstTraits)
+      while !queue.isFull(queue.running), let next = queue.items.first, !isOvertaken(next),
+        let traits = traits(of: next, client)
+      {
+        append(queue.items.removeFirst(), traits)
+      }
+      if queue.running.pipeline.count > 1 {
+        return startRun(queue, isDeferred: first.deferredBy != nil)
+      }
+      queue.running.removeAll()
     }
     client.pipelinesAcrossShards = false
     let late: ([UInt8]) -> Void = { [self] in delegate?.completeLate(first.context, $0.rawSpan) }
@@ -158,9 +158,17 @@ final class CommandSequencer {
       }
     }
     cluster.coordinator.run(
-      first.source.map { ScriptContext.adding($0, to: first.packed) } ?? first.packed,
+      first.source.map { ScriptContext.adding($0.bytes, to: first.packed) } ?? first.packed,
       deferredBy: first.deferredBy.map(Int.init), mayWait: queue.mayWait(first.context), late: late,
       done)
+  }
+
+  /// `nil` if an item must run alone.
+  private func traits(of item: Item, _ client: ClientConnection) -> Pipeline.Traits? {
+    let packed = item.packed
+    guard item.uploadTarget == nil, let traits = cluster.coordinator.traits(of: packed.rawSpan)
+    else { return nil }
+    return !traits.hasScripts || item.wasInRun && client.pipelinesScripts ? traits : nil
   }
 
   private func startRun(_ queue: CommandQueue, isDeferred: Bool) {
@@ -178,14 +186,16 @@ final class CommandSequencer {
     switch result {
     case .executed(let replies):
       delegate?.complete(queue.running.contexts, replies.rawSpan.extracting(range))
-    case .rejected:
+    case .rejected(let reply):
       guard let client = clients[connection] else {
         return complete(queue.running.contexts, .failed(.notDone(.stopping)))
       }
-      if !queue.running.sources.isEmpty { client.pipelinesScripts = false }
+      // Without a reply, it was only too long.
+      if queue.running.pipeline.traits.hasScripts, !reply.isEmpty {
+        client.pipelinesScripts = false
+      }
       queue.countMax = queue.running.pipeline.count / 2
-      queue.unpack()
-      queue.items.prepend(contentsOf: queue.running.items)
+      queue.returnRun()
     case .timedOut, .failed: complete(queue.running.contexts, result)
     }
     queue.running.removeAll()

@@ -22,9 +22,6 @@ final class Router {
   private let tagBase: UInt64
   private let entryBytesMax = Knobs.current.entryBytesMax
 
-  /// A shard searches the keys of a pipelined script one by one.
-  private static let pipelinedKeysMax: Int64 = 16
-
   init(_ clients: Clients, admission: Admission) {
     self.clients = clients
     self.admission = admission
@@ -240,13 +237,13 @@ final class Router {
     }
     let id = RequestID(sequence: client.replies.expect(pending))
     let isAuthored = client.flags.contains(.noLoop) && kind == .write
-    if isPipelined, !isAuthored, byteCount <= Pipeline.commandBytesMax {
+    if isPipelined, !isAuthored, byteCount <= Pipeline.itemBytesMax {
       client.began(pending)
       sequencer.append(
         of: client, in: owner.group ?? UInt32(cluster.frozen.shard(of: arguments[1]))
       ) { run in
-        run.pipeline.commands.append(sized: command, arguments.dropFirst(1), version)
-        run.add(id.context(of: client.connection), isRead: command.isValidatable, to: owner)
+        run.pipeline.items.append(sized: command, arguments.dropFirst(1), version)
+        run.add(id.context(of: client.connection), .init(isRead: command.isValidatable), to: owner)
       }
       return true
     }
@@ -272,33 +269,29 @@ final class Router {
         || client.isPipelining && client.pipelinesAcrossShards)
   }
 
-  /// Whether a script call joins a pipeline across shards. No split can separate keys of one slot.
-  func pipelines(
-    script command: Command, _ arguments: borrowing Arguments, in group: UInt32,
-    for client: ClientConnection
-  ) -> Bool {
-    !cluster.isUnsharded && followsOtherShards(.shard(group), for: client)
-      && client.pipelinesScripts
-      && cluster.hasInteractiveTransactions && !client.flags.contains(.noLoop)
-      && (1...Self.pipelinedKeysMax).contains(arguments.integer(2) ?? 0)
-      && PackedCommand.byteCount(arguments) <= Pipeline.commandBytesMax
-      && (arguments.integer(2) == 1
-        || cluster.table.keptPatterns.isEmpty && SlotTable.commonSlot(command, arguments) != nil)
-  }
-
-  /// Adds a call by digest to the connection's pipeline.
+  /// Adds a script call or a MULTI block to the connection's pipeline across shards. Returns its
+  /// sequence; `nil` if there is no such pipeline, or it must run alone.
+  ///
+  /// - Parameter source: that of a call by digest.
   func pipeline(
-    _ wrapper: [UInt8], _ source: [UInt8], in group: UInt32, for client: ClientConnection
-  ) {
-    let pending = client.pendingCommand(
-      for: .severalShards, isWrite: true, byteCount: wrapper.count)
-    let context = RequestID(sequence: client.replies.expect(pending)).context(of: client.connection)
+    to destination: Destination, for client: ClientConnection,
+    source: CommandQueue.ScriptDigest? = nil, _ packed: () -> [UInt8]
+  ) -> UInt64? {
+    guard !cluster.isUnsharded, client.port == .plain,
+      client.isPipelining || client.submittedCount > 0,
+      followsOtherShards(destination, for: client),
+      !client.flags.contains(.noLoop), !admission.isRestricted
+    else { return nil }
+    let bytes = packed()
+    guard let traits = cluster.coordinator.traits(of: bytes.rawSpan) else { return nil }
+    let pending = client.pendingCommand(for: .severalShards, isWrite: true, byteCount: bytes.count)
+    let sequence = client.replies.expect(pending)
     client.began(pending)
-    sequencer.append(of: client, in: group) { run in
-      run.pipeline.commands.append(sized: wrapper.rawSpan)
-      run.sources.append(source)
-      run.add(context, isRead: false, to: .shard(group))
+    sequencer.append(of: client, in: destination.group) {
+      let context = RequestID(sequence: sequence).context(of: client.connection)
+      $0.append(bytes, source, context, traits, to: destination)
     }
+    return sequence
   }
 
   /// The tag of a command that has just begun. A single shard has no locks, and needs none.

@@ -110,6 +110,32 @@ struct RandomPrograms {
     return (commands.map { pack([$0], isWrapped: $0[0] == "EVAL") }, commands)
   }
 
+  /// A pipeline that also has MULTI blocks, and scripts that declare several keys.
+  ///
+  /// - Parameter admits: whether a packed item may be in a pipeline.
+  mutating func nextCompoundPipeline(_ admits: ([UInt8]) -> Bool) -> (
+    packed: [[UInt8]], words: [[String]]
+  ) {
+    var (items, words) = nextPipeline()
+    for _ in 0...random.index(below: 4) {
+      let commands = (0...random.index(below: 3)).map { _ in commandOrDeclaringScript() }
+      let packed = pack(commands)
+      guard admits(packed), commands.count > 1 || commands[0][0] == "EVAL" else { continue }
+      items.append(packed)
+      words += commands.count > 1 ? [["MULTI"]] + commands + [["EXEC"]] : commands
+    }
+    let rest = nextPipeline()
+    return (items + rest.packed, words + rest.words)
+  }
+
+  private mutating func commandOrDeclaringScript() -> [String] {
+    guard Script.isSupported, random.chance(400) else { return command() }
+    let calls = (0...random.index(below: 2)).map { _ in command() }
+    let keys = Set(calls.joined()).intersection(Self.keys).sorted()
+    return ["EVAL", Self.runsCommands, "\(keys.count)"] + keys
+      + calls.map { $0.joined(separator: " ") }
+  }
+
   /// A program that conflicts with most others of its kind.
   mutating func nextOnHotKeys() -> (packed: [[UInt8]], words: [[String]]) {
     let keys = random.chance(500) ? ["a", "b"] : ["b", "a"]

@@ -86,6 +86,8 @@ package final class TransactionSimulation {
   private let version: ClusterVersion
   private let hasHotKeys: Bool
   private var hasLargeArguments = false
+  /// Whether pipelines have MULTI blocks, and scripts on keys of several shards.
+  private var hasCompounds = false
   /// Whether all coordinators pause together, so that recovery finds several open decisions.
   private let pausesAll: Bool
   private var crowd: CrowdCheck?
@@ -154,6 +156,7 @@ package final class TransactionSimulation {
     if pausesAll { faultRate = 100 }
     checksBatches = faultRate == 0 && !hasAllKinds && seed % 3 != 0
     // Behind several long scripts, a batch gives up its locks so that its other keys are served.
+    hasCompounds = version.has(.compoundPipelines) && !checksBatches
     hasLargeArguments = seed % 16 == 1 && !checksBatches && Script.isSupported
   }
 
@@ -245,8 +248,10 @@ package final class TransactionSimulation {
     default: break
     }
     if hasHotKeys || crowd != nil { return Request(programs.nextOnHotKeys()) }
-    return random.chance(pipelineRate)
-      ? Request(programs.nextPipeline(), .pipeline) : Request(programs.next())
+    guard random.chance(pipelineRate) else { return Request(programs.next()) }
+    guard hasCompounds else { return Request(programs.nextPipeline(), .pipeline) }
+    return Request(
+      programs.nextCompoundPipeline { node.coordinator.traits(of: $0.rawSpan) != nil }, .pipeline)
   }
 
   private func fail(_ message: String) { failure = failure ?? message }
@@ -334,9 +339,11 @@ package final class TransactionSimulation {
       return node.coordinator.run(request.program.packed[0], deferredBy: 0, done)
     }
     var pipeline = Pipeline()
-    for packed in request.program.packed { pipeline.commands.append(sized: packed.rawSpan) }
-    pipeline.count = request.program.packed.count
-    pipeline.isRead = false
+    for packed in request.program.packed {
+      pipeline.items.append(sized: packed.rawSpan)
+      // Cluster version 6 has scripts on one key.
+      pipeline.note(node.coordinator.traits(of: packed.rawSpan) ?? .init(isRead: false))
+    }
     node.coordinator.run(pipeline, isDeferred: request.kind != .batch, mayWait: true) { result, _ in
       done(result)
     }

@@ -232,12 +232,50 @@ extension Reply {
   mutating func appendPackedHeader(
     code: UInt16, count: Int, _ version: RESPVersion, database: Int = 0
   ) {
+    append(
+      littleEndian: PackedCommand.header(code: code, count: count, version, database: database))
+  }
+
+  /// Appends a packed command in one step, perhaps with an empty first argument.
+  ///
+  /// - Parameter arguments: without the command's name.
+  mutating func append(
+    _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion, database: Int,
+    omittingFirst: Bool
+  ) {
     let flags = (version == .v3 ? CYC_PACKED_RESP3 : 0) | database << CYC_PACKED_DATABASE_SHIFT
-    append(littleEndian: UInt64(code) | UInt64(flags) << 16 | UInt64(count) << 32)
+    let header = cyc_packed(code: command.code, flags: UInt8(flags), count: UInt32(arguments.count))
+    unsafe withUnsafeTemporaryAllocation(of: cyc_resp_argument.self, capacity: arguments.count) {
+      let places = $0.baseAddress!
+      unsafe places.initialize(from: arguments.places, count: arguments.count)
+      if omittingFirst { unsafe places[0].length = 0 }
+      unsafe append(byteCount: cyc_packed_size(places, header.count)) { out in
+        unsafe arguments.bytes.withUnsafeBytes { raw in
+          unsafe cyc_packed_encode(
+            header, raw.baseAddress?.assumingMemoryBound(to: UInt8.self), places,
+            out.assumingMemoryBound(to: UInt8.self))
+        }
+      }
+    }
+  }
+
+  /// Appends two integers in one step.
+  mutating func append(littleEndian first: UInt64, _ second: UInt64) {
+    unsafe Swift.withUnsafeBytes(of: (first.littleEndian, second.littleEndian)) {
+      unsafe append($0.bytes)
+    }
   }
 }
 
 extension PackedCommand {
+  static let headerBytes = Int(CYC_PACKED_HEADER)
+
+  static func header(code: UInt16, count: Int, _ version: RESPVersion, database: Int = 0) -> UInt64
+  {
+    let flags = (version == .v3 ? CYC_PACKED_RESP3 : 0) | database << CYC_PACKED_DATABASE_SHIFT
+    return UInt64(code) | UInt64(flags) << 16 | UInt64(count) << 32
+  }
+
   /// The write that raises a shard to a cluster version; idempotent. Submit it only when every
   /// replica supports that version. A `StoreServer` does so by itself.
   public static func upgrade(to version: ClusterVersion) -> [UInt8] {

@@ -1,4 +1,5 @@
 internal import CycladesStateMachine
+internal import CycladesTransport
 
 /// The coordinator's side of two-phase commit, for one attempt at a transaction.
 final class OpenAttempt {
@@ -7,6 +8,7 @@ final class OpenAttempt {
   let version: ClusterVersion
   let home: Int
   let header: Attempt
+  let startedAt: Instant
   private(set) var isEnded = false
 
   private let transaction: Transaction
@@ -34,6 +36,7 @@ final class OpenAttempt {
     coordinator = transaction.coordinator
     table = host.table
     version = host.version
+    startedAt = host.now
     header = Attempt(
       id: coordinator.nextID(), ticket: transaction.retries.ticket, time: host.time,
       author: transaction.program.author)
@@ -74,13 +77,17 @@ final class OpenAttempt {
     coordinator.send(step, to: home) { [self] late in
       let verdict = try? late?.get()
       // Without a reply it may still have committed, so the participants must ask the home.
-      if let verdict { commit(verdict, conclusion) } else if late != nil { release() }
+      if let verdict {
+        commit(verdict, conclusion, isHeld: false)
+      } else if late != nil {
+        release()
+      }
       transaction.finishLate(verdict.map { reply($0.replies) })
     } _: { [self] result in
       switch result {
       case .success(let verdict):
         coordinator.lastDecision = coordinator.host.map { (home, $0.now) }
-        commit(verdict, conclusion)
+        commit(verdict, conclusion, isHeld: coordinator.scheduler.holdsCommit(of: transaction))
         transaction.finish(.executed(reply(verdict.replies)), hasCommitted: true)
       case .failure(.unanswered(.unknown)):
         isEnded = true
@@ -98,12 +105,13 @@ final class OpenAttempt {
     }
   }
 
-  private func commit(_ verdict: Verdict, _ conclusion: Conclusion?) {
+  /// - Parameter isHeld: whether the commit may wait for the next step or `flush`.
+  private func commit(_ verdict: Verdict, _ conclusion: Conclusion?, isHeld: Bool) {
     var verdict = verdict
     verdict.writeBacks = verdict.openWrites(after: conclusion, home: UInt32(home))
     if !lastSlots.isEmpty { coordinator.counters.committed += 1 }
     coordinator.heldCommits.append((id, verdict, home))
-    if !transaction.holdsCommit { coordinator.sendHeldCommits() }
+    if !isHeld { coordinator.sendHeldCommits() }
     for writes in verdict.writeBacks { transaction.visited.remove(Int(writes.shard)) }
     // Only a cut leaves locks in its home.
     if transaction.program.form != .cut { transaction.visited.remove(home) }
@@ -116,46 +124,16 @@ final class OpenAttempt {
     switch error {
     case .unanswered(.notDone(let reason)) where reason != .noLeader:
       return abort(.failed(.notDone(reason)))
-    case .unanswered:
-      failure = .failed(.notDone(.noLeader))
-      fallthrough
-    case .stalled:
-      transaction.endTurn()
-      if transaction.group?.members.contains(where: {
-        $0.stalledKeysHash != transaction.stalledKeysHash
-      }) == true {
-        release()
-        return transaction.splitGroup()
-      }
-      fallthrough
-    case .conflict:
-      if transaction.joinGroup() { return release() }
-      transaction.openGroup()
+    case .unanswered: failure = .failed(.notDone(.noLeader))
     case .aborted: transaction.lockTimeout = min(2 * transaction.lockTimeout, Self.lockTimeoutMax)
     // The shard of a hint may have been merged away.
     case .moved: transaction.hints = .init(discovered: transaction.hints.discovered)
     default: break
     }
-    let watched = error == .conflict ? wholeShardsToWatch(needs) : nil
-    release(keepingClaims: error == .conflict && watched == nil)
-    transaction.retries.schedule(after: error, waitingFor: { watched ?? needs() }) {
-      [transaction] in
-      transaction.attempt()
-    } timedOut: { [self, failure] in
+    coordinator.scheduler.retry(transaction, after: error, waitingFor: needs, release: release) {
+      [self, failure] in
       abort(failure)
     }
-  }
-
-  /// A place in line for whole shards would stall all their keys for as long as the longest queue takes.
-  /// So such a transaction first only watches the queues, until it is the oldest.
-  private func wholeShardsToWatch(_ needs: () -> [Int: LockNeed]) -> [Int: LockNeed]? {
-    guard transaction.program.form != .pipeline, transaction.retries.hasQueues,
-      !transaction.hasWatched
-    else { return nil }
-    let needs = needs()
-    transaction.hasWatched = needs.values.contains { $0.footprint.whole != .unused }
-    return transaction.hasWatched
-      ? needs.mapValues { LockNeed(mode: .watch, footprint: $0.footprint) } : nil
   }
 
   /// Ends the transaction without a commit.

@@ -6,13 +6,15 @@ final class PlannedExecution {
   private let transaction: Transaction
   private let plan: TransactionPlan
   private let attempt: OpenAttempt
-  private let startedAt: Instant
   /// By part.
   private var votes: [Vote]
-  private var batchWait: BatchWait?
 
   /// Larger loans are first reported, because their shard may be the better home.
   private static let smallLoanBytes = 32 << 10
+  /// A batch has a fixed home, and the loans of many commands.
+  private static let batchLoanBytes = 1 << 20
+  /// The most commands of a batch that runs at its coordinator, where no other work goes on meanwhile.
+  private static let interactiveCountMax = 256
   /// The lock timeout of a merge whose decision is uploaded in pieces, in milliseconds.
   private static let uploadLockTimeout = 5000
   private static let claimInterval = Duration.milliseconds(250)
@@ -26,7 +28,6 @@ final class PlannedExecution {
     self.transaction = transaction
     self.plan = plan
     attempt = OpenAttempt(transaction, home: plan.home, host)
-    startedAt = host.now
     votes = Array(repeating: Vote(), count: plan.parts.count)
   }
 
@@ -35,22 +36,27 @@ final class PlannedExecution {
     guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else {
       return retry(after: .unreachable)
     }
-    guard let abandons = transaction.retries.abandons, plan.parts.count > 1,
-      !transaction.retries.hasWaited, !coordinator.hasJustDecided(plan.home)
-    else { return prepare(participants) }
     // A home that is down would leave the keys of all clients of a batch locked.
-    coordinator.send([(plan.home, Measure())], abandons: abandons) { [self] results in
+    guard let abandons = transaction.retries.abandons, plan.parts.count > 1, !isHomeKnownToBeUp
+    else { return prepare(participants) }
+    let ping = Measure()
+    coordinator.send([(plan.home, ping)], abandons: abandons) { [self] results in
       if let error = results[0].error { retry(after: error) } else { prepare(participants) }
     }
   }
 
+  private var isHomeKnownToBeUp: Bool {
+    transaction.retries.hasWaited || coordinator.hasJustDecided(plan.home)
+  }
+
   private func prepare(_ voters: [Int]) {
     let hasFixedHome = program.reassignment != nil || program.session != nil
+    let firstLimit = program.form == .pipeline ? Self.batchLoanBytes : Self.smallLoanBytes
     let steps = voters.map { index in
       let shard = plan.parts[index].shard
       let isLarge = hasFixedHome || transaction.hints.loanBytes[shard] != nil
       var step = attempt.step(plan.parts[index].share)
-      step.loanBytesMax = UInt32(isLarge ? Loan.bytesMax : Self.smallLoanBytes)
+      step.loanBytesMax = UInt32(isLarge ? Loan.bytesMax : firstLimit)
       step.isOrdered = plan.isOrdered
       return (shard, step)
     }
@@ -99,18 +105,13 @@ final class PlannedExecution {
 
   /// A batch waits where it has met a lock. Any other transaction gives up its locks, and queues.
   private func wait(in parts: [Int]) {
-    guard program.form == .pipeline, !attempt.lastSlots.isEmpty, transaction.retries.hasQueues,
-      let now = coordinator.host?.now
+    guard program.form == .pipeline, !attempt.lastSlots.isEmpty, transaction.retries.hasQueues
     else { return retry(after: .conflict) }
     coordinator.counters.conflicts += 1
-    if 2 * parts.count > plan.parts.count {
-      coordinator.hotKeys.note([HotKeys.pipelines], change: 2)
-    }
     if coordinator.plantedBug == .repeatsWithoutLocks { attempt.release() }
-    let wait =
-      batchWait ?? BatchWait(attempt, transaction.retries, roundTrip: now - startedAt, at: now)
-    batchWait = wait
-    wait.wait(in: Set(parts.map { plan.parts[$0].shard })) { [self] shards in
+    let locked = Set(parts.map { plan.parts[$0].shard })
+    coordinator.scheduler.wait(transaction, attempt, in: locked, of: plan.parts.count) {
+      [self] shards in
       guard let shards else {
         coordinator.counters.batchRestarts += 1
         return retry(after: .conflict)
@@ -120,6 +121,11 @@ final class PlannedExecution {
   }
 
   private func switchToCalls() {
+    if program.form == .pipeline {
+      // The clients whose commands need no loans go on in a batch of their own.
+      if transaction.retries.splits?(plan.isLent) == true { return attempt.abort(.timedOut) }
+      if program.pipeline.count > Self.interactiveCountMax { return attempt.abort(.rejected([])) }
+    }
     attempt.release()
     transaction.attemptWithCalls()
   }
@@ -128,7 +134,9 @@ final class PlannedExecution {
     if error == .conflict, program.hasScripts, transaction.isNowExpectedToNeedCalls {
       return switchToCalls()
     }
-    if error.isLasting { transaction.stalledKeysHash = 1 }
+    if error.isLasting {
+      transaction.place.membership.stalledKeysHash = OpenGroups.Membership.anyStalledKeys
+    }
     attempt.retry(after: error) { [self] in
       transaction.makePlan()?.lockNeeds(coordinator.list) ?? [:]
     }
@@ -151,12 +159,16 @@ final class PlannedExecution {
         hasWrites: part.hasWrites, replacesAll: part.replacesAll,
         replies: program.session == nil ? [] : vote.replies)
     }
-    if plan.hasLoans, program.hasScripts { step.clock = votes.map(\.clock).max() }
+    if plan.hasLoans, program.hasScripts || program.form == .pipeline {
+      step.clock = votes.map(\.clock).max()
+    }
     step.session = program.session.map {
       SessionCall(
         numbers: $0, slot: UInt32(plan.sessionSlot.rawValue), layout: plan.layout, failure: failure)
     }
-    if program.form != .pipeline || plan.isDivided { step.validUntil = attempt.validUntil }
+    if program.form != .pipeline || plan.isDivided || plan.hasLoans {
+      step.validUntil = attempt.validUntil
+    }
     if program.form == .command, plan.isDivided {
       step.undo = votes.contains(where: \.hasError) ? .always : .onError
     }

@@ -27,7 +27,7 @@ final class ShardRetry {
     self.retries = retries
     self.late = late
     self.done = {
-      retries.leaveQueues()
+      retries.coordinator.scheduler.leaveQueues(retries)
       done($0)
     }
   }
@@ -63,7 +63,9 @@ final class ShardRetry {
   private func send(to shard: Int, isWrite: Bool = true) {
     let coordinator = retries.coordinator
     guard coordinator.host?.isReachable(shard) == true else {
-      if !retries.schedule(after: .unreachable, attempt) { done(.failed(.notDone(.noLeader))) }
+      if !coordinator.scheduler.retry(retries, after: .unreachable, attempt) {
+        done(.failed(.notDone(.noLeader)))
+      }
       return
     }
     if horizon?.shard != shard { horizon = nil }
@@ -76,11 +78,13 @@ final class ShardRetry {
       case .failure(.unanswered(let outcome)): done(.failed(outcome))
       case .failure(.pendingWrites(let slot)):
         horizon = horizon ?? (shard, slot)
-        if !retries.schedule(after: .conflict, attempt) { done(.timedOut) }
+        if !coordinator.scheduler.retry(retries, after: .conflict, attempt) { done(.timedOut) }
       case .failure(let error):
         // The queue learns its keys from its claim.
         let needs = error == .conflict ? [shard: LockNeed(mode: .use)] : [:]
-        retries.schedule(after: error, waitingFor: { needs }, attempt) { [self] in done(.timedOut) }
+        coordinator.scheduler.retry(retries, after: error, waitingFor: { needs }, attempt) {
+          [self] in done(.timedOut)
+        }
       }
     }
   }

@@ -69,8 +69,7 @@ package enum TransactionResult {
 /// transactions strictly serializable.
 ///
 /// The coordinator stores nothing. If it dies, the participants ask the home
-/// (``TransactionRecovery``). A transaction that meets a lock awaits its turn in the ``LockQueue`` of
-/// each shard, outside the log.
+/// (``TransactionRecovery``). The ``TransactionScheduler`` decides when a transaction makes an attempt.
 ///
 /// ``OpenAttempt`` takes these steps for every transaction. What they carry comes from a
 /// ``PlannedExecution`` if the keys are known, and otherwise from an ``InteractiveExecution``.
@@ -94,16 +93,13 @@ package final class TransactionCoordinator {
   let timeout: Duration
   let plantedBug: TransactionBug?
   let list = ArgumentList()
-  let contention = LocalContention()
-  let admission = ScriptAdmission()
+  let scheduler = TransactionScheduler()
   let predictions = Predictions()
-  let hotKeys = HotKeys()
-  /// By signature, a waiting transaction that others may join; see ``TransactionGroup``.
-  var groupLeaders: [UInt64: Transaction] = [:]
   let readSlots = ReadSlots()
+  private let openCommits = OpenCommits()
+  private let itemReader = PipelineItemReader()
   /// The scripts that wait for a read.
   var lookaheads: [TransactionID: KeyCopies] = [:]
-  var lockWaits: [TransactionID: LockWait] = [:]
   /// Decisions whose commits go with the next step, and so share its log entries.
   var heldCommits: [(id: TransactionID, verdict: Verdict, home: Int)] = []
   var lastDecision: (home: Int, at: Instant)?
@@ -121,7 +117,7 @@ package final class TransactionCoordinator {
   private static let forgetDelay = Duration.milliseconds(200)
   /// After so long the other participants of an attempt begin to abort it anyway.
   static let silenceMax = Duration.seconds(1)
-  /// Longer than the pause between the batches of busy clients; see ``ClientWave``.
+  /// Longer than the pause between the batches of busy clients.
   private static let recentDecisionAge = Duration.milliseconds(30)
 
   /// - Parameter id: random, so that no other coordinator ever has it.
@@ -135,10 +131,8 @@ package final class TransactionCoordinator {
   /// Abandons all transactions, and breaks the reference cycles through them.
   package func release() {
     host = nil
-    contention.removeAll()
-    admission.removeAll()
-    lockWaits = [:]
-    groupLeaders = [:]
+    scheduler.removeAll()
+    openCommits.removeAll()
     for copies in exchange(&lookaheads, with: [:]).values { copies.abandon() }
     pipelines.removeAll()
   }
@@ -162,20 +156,25 @@ package final class TransactionCoordinator {
       return retry.attempt()
     }
     if let scan = SpanningScan(program, retries, done) { return scan.start() }
-    let transaction = Transaction(program, retries, done)
+    let transaction = Transaction(program, retries, mode: shard == nil ? .untried : .planned, done)
     transaction.late = late
-    transaction.mayProbe = shard == nil
-    if program.hasScripts {
-      return OptimisticRead.run(transaction) { [self] in admission.enter(transaction) }
+    guard program.hasScripts || shard == nil && !needsUpload(packed.count),
+      program.isPlainRead || OptimisticRead.admits(transaction)
+    else { return scheduler.admit(transaction) }
+    let takeLocks = { [self] in scheduler.admit(transaction) }
+    guard let commits = commitsBeforeRead() else { return read(transaction, otherwise: takeLocks) }
+    read(transaction) { [self] in commits { [self] in read(transaction, otherwise: takeLocks) } }
+  }
+
+  /// Runs a transaction that only reads without locks, unless one of its keys is being written.
+  private func read(_ transaction: Transaction, otherwise giveUp: @escaping () -> Void) {
+    guard transaction.program.isPlainRead else {
+      return OptimisticRead.run(transaction, otherwise: giveUp)
     }
-    guard shard == nil, !needsUpload(packed.count) else { return transaction.start() }
-    guard program.isPlainRead else {
-      return OptimisticRead.run(transaction, otherwise: transaction.start)
-    }
-    ValidatedRead(program, retries) { result, stale in
-      if let result, !stale.contains(true) { return done(result) }
-      result == nil && program.form == .multi
-        ? OptimisticRead.run(transaction, otherwise: transaction.start) : transaction.start()
+    ValidatedRead(transaction.program, transaction.retries) { result, stale in
+      if let result, !stale.contains(true) { return transaction.finish(result) }
+      result == nil && transaction.program.form == .multi
+        ? OptimisticRead.run(transaction, otherwise: giveUp) : giveUp()
     }.attempt()
   }
 
@@ -186,7 +185,14 @@ package final class TransactionCoordinator {
     _ done: @escaping Pipeline.Completion
   ) {
     guard isDeferred || !mayWait else { return pipelines.add(pipeline, self, done) }
-    PipelineBatcher.runAlone(pipeline.commands.bytes, Retries(self, mayWait: mayWait), done)
+    PipelineBatcher.runAlone(copy pipeline, Retries(self, mayWait: mayWait), done)
+  }
+
+  /// How a packed command or MULTI block would run in a pipeline; `nil` if it must run alone.
+  package func traits(of packed: RawSpan) -> Pipeline.Traits? {
+    guard let traits = itemReader.traits(of: packed) else { return nil }
+    let isSimple = !traits.isCompound && !traits.hasScripts
+    return isSimple || host?.version.has(.compoundPipelines) == true ? traits : nil
   }
 
   /// Whether a script has used several shards in its calls with a large argument; `nil` if unknown.
@@ -239,7 +245,7 @@ package final class TransactionCoordinator {
   }
 
   /// Takes a leader's announcement, unless it is for another coordinator.
-  package func receive(_ grant: LockGrant) { lockWaits[grant.wait]?.granted(in: Int(grant.shard)) }
+  package func receive(_ grant: LockGrant) { scheduler.receive(grant) }
 
   // MARK: - Steps
 
@@ -350,6 +356,13 @@ package final class TransactionCoordinator {
     for (id, verdict, home) in exchange(&heldCommits, with: []) { commit(id, verdict, home: home) }
   }
 
+  /// The commits that shards may not have applied when a read that begins now arrives; `nil` if there are
+  /// none. Their clients may have their replies, so a read that meets their locks is soon repeated.
+  func commitsBeforeRead() -> OpenCommits.Wait? {
+    sendHeldCommits()
+    return host.flatMap(openCommits.wait)
+  }
+
   /// Sends a decision to its participants, and has the home forget it if all have applied it.
   func commit(_ id: TransactionID, _ verdict: Verdict, home: Int) {
     let count = verdict.writeBacks.count
@@ -358,18 +371,22 @@ package final class TransactionCoordinator {
       let shard = writeBack.shard
       let step = Commit(
         id: id, decidedAt: verdict.slot, writeBack: writeBack, predecessors: verdict.predecessors)
+      openCommits.begin(in: Int(shard))
       commit(step) { [self] slot in
+        defer { openCommits.end(in: Int(shard)) }
+        guard let slot else { return }
+        if let now = host?.now { readSlots.note(slot, of: Int(shard), at: now) }
         commits.append(LogEntryID(shard: shard, slot: slot))
         if commits.count == count { forget(id, after: commits, home: home) }
       }
     }
   }
 
-  /// Has a participant apply a decision. `done` gets the log slot by which it has.
-  func commit(_ step: Commit, _ done: @escaping (LogSlot) -> Void = { _ in }) {
+  /// Has a participant apply a decision. `done` gets the log slot by which it has; `nil` if it
+  /// will have to ask the home.
+  func commit(_ step: Commit, _ done: @escaping (LogSlot?) -> Void = { _ in }) {
     send(step, to: Int(step.writeBack.shard)) { [self] result in
-      if case .success(let slot) = result { return done(slot) }
-      if result.error == .unfinished { commit(step, done) }
+      result.error == .unfinished ? commit(step, done) : done(try? result.get())
     }
   }
 

@@ -35,7 +35,7 @@ struct TransactionPlan {
   private(set) var uses: [(hash: UInt64, shard: Int, isWrite: Bool)] = []
   /// The slot whose owner has the session: its anchor, or else the hash slot of the first key.
   private(set) var sessionSlot = KeySlot(clamping: 0)
-  /// Whether a command runs in parts. In a pipeline MSET does not count, since it reads no key.
+  /// Whether a command or a block runs in parts. In a pipeline MSET does not count, since it reads no key.
   private(set) var isDivided = false
   private(set) var mayRelocate = false
   /// Whether a command that only reads needs its keys at the home.
@@ -43,6 +43,7 @@ struct TransactionPlan {
 
   private let table: SlotTable
   private let template: Share
+  private let plantedBug: TransactionBug?
   /// By shard, its index in `parts`; -1 if it has none.
   private var indices: [Int] = []
   /// The expected size of a share.
@@ -52,8 +53,17 @@ struct TransactionPlan {
   var home: Int { parts[homeIndex].shard }
   var hasLoans: Bool { !lent.isEmpty }
 
-  init(_ program: TransactionProgram, _ table: SlotTable, _ hints: Hints, _ list: ArgumentList) {
+  /// Beyond it, a pipeline is rejected unless its home stores the scripts that move there.
+  private static let movedSourceBytesMax = 4 << 20
+
+  func isLent(_ key: RawSpan) -> Bool { lent.contains(key.array) }
+
+  init(
+    _ program: TransactionProgram, _ table: SlotTable, _ hints: Hints, _ list: ArgumentList,
+    plantedBug: TransactionBug? = nil
+  ) {
     self.table = table
+    self.plantedBug = plantedBug
     template = Share(form: program.form, isRESP3: program.isRESP3)
     if let reassignment = program.reassignment {
       planHandover(reassignment)
@@ -63,9 +73,7 @@ struct TransactionPlan {
       for shard in table.shards { _ = index(of: shard) }
     } else if program.form == .pipeline {
       isOrdered = program.mayShareLocks
-      planPipeline(program.pipeline, table, list)
-      // Batches then have the same home, in which none of them locks a key.
-      homeIndex = indices.first { $0 >= 0 } ?? 0
+      plan(program.pipeline, list)
     } else {
       plan(program, program.commands.compactMap { UnpackedCommand($0, list) }, hints)
     }
@@ -100,12 +108,45 @@ struct TransactionPlan {
     }
   }
 
+  /// The home is the lowest shard. Batches then have the same one, in which none of them locks a key.
+  private mutating func plan(_ pipeline: borrowing Pipeline, _ list: ArgumentList) {
+    var commands = pipeline.items.bytes
+    shareBytes = commands.count * 3 / 2 / table.shards.count
+    if pipeline.traits.isCompound {
+      let flat = FlatPipeline(pipeline, table, list)
+      commands = flat.commands.bytes
+      layout.blocks = flat.blocks
+      isDivided = flat.hasDividedBlock
+      if flat.needsLoans { lendKeys(of: commands, to: flat.lowestShard, list) }
+    }
+    place(commands, of: pipeline, table, list)
+    homeIndex = indices.first { $0 >= 0 } ?? 0
+  }
+
+  private mutating func lendKeys(of commands: [UInt8], to home: Int, _ list: ArgumentList) {
+    homeIndex = index(of: home)
+    var all: [UnpackedCommand] = []
+    _ = SizedItems.forEach(commands.rawSpan) {
+      if let command = UnpackedCommand(PackedCommand.unwrapped($0).array, list) {
+        all.append(command)
+      }
+    }
+    // MOVE needs its key's name in the other database.
+    let indivisible = all.filter {
+      $0.command?.isPipelinable != true || $0.command?.crossesDatabases == true
+    }
+    let spanning = indivisible.filter { Set($0.keys.map(owner)).count > 1 }
+    lend(spanning.flatMap(\.keys), indivisible, all)
+  }
+
   /// Copies each command to its shard's share. One with several keys becomes a command for each.
   ///
   /// - Parameter table: the plan's own, which as a property would be copied for each key.
-  private mutating func planPipeline(_ commands: [UInt8], _ table: SlotTable, _ list: ArgumentList)
-  {
-    shareBytes = commands.count * 3 / 2 / table.shards.count
+  private mutating func place(
+    _ commands: [UInt8], of pipeline: borrowing Pipeline, _ table: SlotTable, _ list: ArgumentList
+  ) {
+    let hasLoans = hasLoans
+    var sourceBytesLeft = Self.movedSourceBytesMax
     layout.codes.reserveCapacity(commands.count / 8)
     _ = SizedItems.forEach(commands.rawSpan) { item in
       let bytes = PackedCommand.unwrapped(item)
@@ -114,12 +155,23 @@ struct TransactionPlan {
       else { return }
       let arguments = Arguments(bytes, list)
       guard case .keys(let join) = command.scope else {
-        var (positions, shard) = (command.keyPositions(ofPacked: arguments), table.shards[0])
-        if let position = positions.next() { shard = table.shard(of: arguments[position]) }
+        var positions = command.keyPositions(ofPacked: arguments)
+        var (shard, isMoved) = (table.shards[0], false)
+        if let position = positions.next() {
+          isMoved = hasLoans && isLent(arguments[position])
+          if plantedBug == .missesLentKey, command.isPipelinable { isMoved = false }
+          shard = isMoved ? home : table.shard(of: arguments[position])
+        }
         if header.code != StoreShard.setCode || arguments.count != 2 { isOrdered = false }
         layout.begin(.single, .v2, count: 1)
         let index = place(command, in: shard)
-        return parts[index].commands.append(sized: item)
+        // Only the shard of its keys is known to store a script.
+        guard isMoved, sourceBytesLeft > 0, let source = pipeline.source(of: item, list) else {
+          return parts[index].commands.append(sized: item)
+        }
+        sourceBytesLeft -= source.bytes.count
+        return parts[index].commands.append(
+          sized: ScriptContext.adding(source.bytes, to: item.array))
       }
       let (single, step) = join == .allOK ? (Command.coded(StoreShard.setCode)!, 2) : (command, 1)
       if join != .allOK { isOrdered = false }
@@ -127,7 +179,8 @@ struct TransactionPlan {
       layout.begin(
         join == .gather ? .elements : .init(join), header.version, count: arguments.count / step)
       for position in stride(from: 0, to: arguments.count, by: step) {
-        let index = place(command, in: table.shard(of: arguments[position]))
+        let isMoved = hasLoans && isLent(arguments[position])
+        let index = place(command, in: isMoved ? home : table.shard(of: arguments[position]))
         parts[index].commands.append(
           sized: single, arguments.slice(position, count: step), header.version)
       }

@@ -109,7 +109,7 @@ final class ValidatedRead {
   }
 
   private func retry(after error: StepError) {
-    if retries.schedule(after: error, attempt) { return }
+    if retries.coordinator.scheduler.retry(retries, after: error, attempt) { return }
     done(error == .unreachable ? .failed(.notDone(.noLeader)) : .timedOut, [])
   }
 

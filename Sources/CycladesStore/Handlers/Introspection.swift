@@ -43,7 +43,9 @@ extension Shard {
     guard call.count == 2, !call.arguments.equals(0, "HELP") else {
       return reply.appendWrongArity(call.command, call.arguments.string(0))
     }
-    guard let entry = table.find(call[1]) else { return reply.appendNull(call.version) }
+    guard let entry = table.find(call[1], isUse: false) else {
+      return reply.appendNull(call.version)
+    }
     if call.arguments.equals(0, "ENCODING") {
       reply.appendBulk(encoding(entry))
     } else if call.arguments.equals(0, "FREQ") {

@@ -53,7 +53,7 @@ extension Shard {
 
   mutating func touch(_ call: borrowing Invocation, _ reply: inout Reply) {
     count(call, &reply)
-    for index in 0..<call.count { _ = table.find(call[index]) }
+    for index in 0..<call.count { table.noteUse(of: call[index]) }
   }
 
   mutating func type(_ call: borrowing Invocation, _ reply: inout Reply) {

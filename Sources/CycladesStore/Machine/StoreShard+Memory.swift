@@ -43,7 +43,7 @@ extension StoreShard {
   /// Offers about `byteCount` bytes of keys, but of many keys at most a sixteenth.
   ///
   /// - Complexity: O(1) per key.
-  func offer(_ byteCount: Int, _ policy: MemoryPolicy) -> EvictionOffer {
+  package func offer(_ byteCount: Int, _ policy: MemoryPolicy) -> EvictionOffer {
     var offer = EvictionOffer(
       clusterVersion: clusterVersion, tableBytes: Int(shard.table.sums.usedBytes),
       storedBytes: storedBytes,

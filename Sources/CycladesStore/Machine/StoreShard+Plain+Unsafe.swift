@@ -87,13 +87,10 @@ extension RawSpan {
 
 extension StoreShard {
   /// Tunes the process' allocator for a store. Without it, the allocator may stall for hundreds of
-  /// milliseconds after millions of keys were removed.
+  /// milliseconds after millions of keys were removed, and while it returns memory to the system.
   ///
   /// Call it once, early, in a program that mainly runs a store. It affects the whole process.
   public static func tuneAllocator() { cyc_table_tune_allocator() }
-
-  /// Returns the allocator's free pages to the system.
-  package static func releaseFreeMemory() { cyc_table_release_memory() }
 
   /// Runs `body` with leaves of trees that this thread splits at a smaller size, for simulations.
   package static func withLeaves<Result>(of byteCount: Int, _ body: () throws -> Result) rethrows

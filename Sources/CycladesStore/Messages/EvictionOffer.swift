@@ -16,7 +16,7 @@ extension PackedCommand {
 /// ```
 package struct EvictionOffer {
   package struct Victim {
-    let key: [UInt8]
+    package let key: [UInt8]
     let version: UInt64
     package let byteCount: Int
     /// Positive, and comparable between shards; the highest goes first.

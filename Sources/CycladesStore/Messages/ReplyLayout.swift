@@ -22,6 +22,8 @@ struct ReplyLayout {
   /// For each command: its join, with the flag `resp3`; a count; and so many indices of shares. There is one
   /// for each part, or with `gather` for each key.
   var codes: [UInt32] = []
+  /// The commands of a pipeline that form MULTI blocks, each of which has one reply.
+  var blocks: [Range<Int>] = []
 
   private static let resp3: UInt32 = 0x100
 
@@ -52,7 +54,7 @@ struct ReplyLayout {
     }
   }
 
-  /// For each command, whether any of its parts has a mark other than 0; empty if none has.
+  /// For each command or block, whether any of its parts has a mark other than 0; empty if none has.
   func marked(_ marks: [[UInt8]]) -> [Bool] {
     if marks.allSatisfy({ !$0.isEmpty && !$0.contains(1) }) { return [] }
     var (marks, result) = (marks.map { $0[...] }, [Bool]())
@@ -60,15 +62,23 @@ struct ReplyLayout {
       let parts = join == .gather ? ArraySlice(Set(shares)) : shares
       result.append(parts.count { marks[Int($0)].popFirst() != 0 } > 0)
     }
-    return result
+    var (joined, next) = ([Bool](), 0)
+    for block in blocks {
+      joined += result[next..<block.lowerBound]
+      joined.append(result[block].contains(true))
+      next = block.upperBound
+    }
+    return joined + result[next...]
   }
 
   /// The reply to the client, given the sized replies of each share. For a pipeline it is the sized
-  /// replies to its commands.
+  /// replies to its items.
   ///
   /// - Parameter seed: for RANDOMKEY. All replicas must store the same reply for a session.
   func reply(_ form: Share.Form, _ replies: [[UInt8]], seed: UInt64) -> [UInt8] {
-    if form == .pipeline { return pipelineReplies(replies) }
+    if form == .pipeline {
+      return blocks.isEmpty ? pipelineReplies(replies) : joiningBlocks(pipelineReplies(replies))
+    }
     var offsets = [Int](repeating: 0, count: replies.count)
     func next(_ share: UInt32, _ body: (RawSpan) -> Void) {
       let all = replies[Int(share)]
@@ -101,6 +111,28 @@ struct ReplyLayout {
       }
     }
     return reply.bytes
+  }
+
+  /// Makes an array of the sized replies of each block.
+  private func joiningBlocks(_ replies: [UInt8]) -> [UInt8] {
+    var (joined, blocks) = (Reply(), blocks[...])
+    joined.reserve(replies.count)
+    var (position, start) = (0, 0)
+    _ = SizedItems.forEach(replies.rawSpan) { reply in
+      defer { position += 1 }
+      guard let block = blocks.first, block.contains(position) else {
+        return joined.append(sized: reply)
+      }
+      if position == block.lowerBound {
+        start = joined.beginSized()
+        joined.appendArray(block.count)
+      }
+      joined.append(reply)
+      guard position + 1 == block.upperBound else { return }
+      joined.endSized(at: start)
+      blocks.removeFirst()
+    }
+    return joined.bytes
   }
 
   private func pipelineReplies(_ replies: [[UInt8]]) -> [UInt8] {

@@ -92,6 +92,8 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case keepsYieldedVotes
   /// A script that reads without locks replies although its keys have changed.
   case unvalidatedScript
+  /// A command of a pipeline stays in its shard although a script has borrowed its key.
+  case missesLentKey
 
   /// Those of interactive transactions and pipelines, which have a simulation of their own.
   package static let interactive = allCases.drop { $0 != .trialDropsLocks }

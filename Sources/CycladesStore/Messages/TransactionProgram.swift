@@ -60,8 +60,8 @@ struct TransactionProgram {
   var form = Share.Form.command
   var isRESP3 = false
   var commands: [[UInt8]] = []
-  /// In place of `commands`, those of a pipeline, each after its 32-bit size.
-  var pipeline: [UInt8] = []
+  /// In place of `commands`.
+  var pipeline = Pipeline()
   /// Key, version, key, version ...
   var watched: [[UInt8]] = []
   /// From the wrappers of a packed command; see ``Decide``.
@@ -78,7 +78,7 @@ struct TransactionProgram {
     commands.contains { PackedCommand.command(of: $0)?.flags.contains(.script) == true }
   }
 
-  var byteCount: Int { commands.reduce(pipeline.count) { $0 + $1.count } }
+  var byteCount: Int { commands.reduce(pipeline.items.byteCount) { $0 + $1.count } }
 
   /// For how many milliseconds participants wait for the coordinator at first. Large steps take longer.
   var lockTimeout: Int { 1000 + byteCount / 25_000 }

@@ -97,6 +97,8 @@ package enum VersionGate {
   case keyCopies
   /// A later prepare of an interactive transaction can raise the timeout of its locks.
   case extendedLocks
+  /// A batch of pipelines has scripts and MULTI blocks, and lends keys for them.
+  case compoundPipelines
 
   /// The first cluster version with the new behaviour.
   @inline(__always) package var version: ClusterVersion {
@@ -111,7 +113,7 @@ package enum VersionGate {
       .orderedSmallCollections, .grantedTurns, .largeElements:
       .v6
     case .typedSteps, .orderedWrites, .conditionalEvictions, .unwatchedNoOps,
-      .undefinedWeightedScores, .extendedLocks,
+      .undefinedWeightedScores, .extendedLocks, .compoundPipelines,
       .boundPerCommand, .lockQueues, .unloggedLoans, .sharedScriptTime, .retainedCalls, .keyCopies:
       .v7
     }

@@ -72,18 +72,13 @@ package struct ScriptContext {
     database: Int, into wrapper: inout Reply
   ) {
     wrapper.removeAll()
-    wrapper.appendPackedHeader(code: PackedCommand.scriptContextCode, count: 2, .v2)
-    let lengths = wrapper.byteCount
-    wrapper.append(littleEndian: UInt64(0))
+    let lengths = PackedCommand.headerBytes
+    wrapper.append(
+      littleEndian: PackedCommand.header(code: PackedCommand.scriptContextCode, count: 2, .v2), 0)
     encode(into: &wrapper)
     let start = wrapper.byteCount
-    wrapper.appendPackedHeader(
-      code: command.code, count: request.count - 1, version, database: database)
-    let first = hasSource ? 2 : 1
-    for index in 1..<request.count {
-      wrapper.append(littleEndian: index < first ? 0 : UInt32(request[index].byteCount))
-    }
-    for index in first..<request.count { wrapper.append(request[index]) }
+    wrapper.append(
+      command, request.dropFirst(1), version, database: database, omittingFirst: hasSource)
     wrapper.setSize(start - lengths - 8, at: lengths)
     wrapper.setSize(wrapper.byteCount - start, at: lengths + 4)
   }
@@ -98,22 +93,23 @@ package struct ScriptContext {
   }
 
   private func encode(into head: inout Reply) {
-    head.append(littleEndian: sentAt)
-    head.append(littleEndian: subscribers)
+    head.append(littleEndian: sentAt, subscribers)
     var flags = isClusterPort ? Flag.isClusterPort : 0
     if digest != nil { flags |= Flag.hasDigest }
     if callsFunction { flags |= Flag.callsFunction }
     head.append(flags)
     head.append(littleEndian: UInt32(references.count))
-    let sorted =
-      references.isEmpty ? [] : references.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-    for (name, reference) in sorted {
+    if !references.isEmpty { encodeReferences(into: &head) }
+    if let digest { head.append(littleEndian: digest) }
+    permissions?.encode(into: &head)
+  }
+
+  private func encodeReferences(into head: inout Reply) {
+    for (name, reference) in references.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
       head.append(sized: name)
       head.append(sized: reference.function)
       head.append(littleEndian: UInt32(reference.source))
     }
-    if let digest { head.append(littleEndian: digest) }
-    permissions?.encode(into: &head)
   }
 
   /// Reads the arguments of a wrapper, of which there are at least two.

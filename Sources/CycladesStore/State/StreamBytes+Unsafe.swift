@@ -56,8 +56,8 @@ extension StreamFields {
 
 extension CollectionEdit {
   /// Sets the part whose key is a one-byte section and an ID, without allocating that key.
-  func put(_ section: [UInt8], _ id: StreamID, _ value: RawSpan) {
-    let words = (UInt64(section[0]).bigEndian, id.milliseconds.bigEndian, id.sequence.bigEndian)
+  func put(_ section: UInt8, _ id: StreamID, _ value: RawSpan) {
+    let words = (UInt64(section).bigEndian, id.milliseconds.bigEndian, id.sequence.bigEndian)
     unsafe withUnsafeBytes(of: words) { key in
       _ = unsafe put(key.bytes.extracting(last: 17), value)
     }
@@ -69,12 +69,12 @@ extension CollectionEdit {
     unsafe withUnsafeBytes(of: words) { _ = unsafe put(key.rawSpan, $0.bytes) }
   }
 
-  /// Stores what `lastNode(adding:_:)` has returned.
+  /// Stores the last node after an entry was added to it, or a new one.
   func put(last node: StreamNode) {
     let size = StreamNode.storedBytes
     unsafe withUnsafeBytes(of: node.words) {
       guard node.first != node.last else {
-        return unsafe put(StreamKey.nodes, node.first, $0.bytes.extracting(first: size))
+        return unsafe put(StreamKey.nodeSection, node.first, $0.bytes.extracting(first: size))
       }
       unsafe cyc_tree_overwrite_last(
         trees, $0.baseAddress!.assumingMemoryBound(to: UInt8.self), UInt32(size), 17,

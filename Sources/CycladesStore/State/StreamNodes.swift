@@ -129,16 +129,15 @@ extension Collection {
   /// The recorded node at a rank.
   func node(at rank: Int) -> StreamNode { StreamNode(first: id(at: rank), stored: value(rank)) }
 
-  /// The last node as it is with one more entry, or a new node.
-  func lastNode(adding id: StreamID, _ fields: RawSpan) -> StreamNode {
+  /// The last recorded node.
+  var lastNode: StreamNode? {
     var last: StreamNode?
     forEach(count - 1..<count) { key, value in
-      guard key.byte(0) == StreamKey.nodes[0] else { return false }
+      guard key.byte(0) == StreamKey.nodeSection else { return false }
       last = StreamNode(first: key.streamID(at: key.byteCount - 16), stored: value)
       return false
     }
-    if var last, last.append(id, fields) { return last }
-    return StreamNode(id, fields)
+    return last
   }
 
   /// The first ID of the recorded node that held a deleted entry, if that node is now empty.

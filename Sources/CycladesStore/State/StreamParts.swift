@@ -16,10 +16,12 @@ internal import CycladesStateMachine
 /// Numbers are big-endian. Trees count their items, so no section needs a counter.
 enum StreamKey {
   static let whole: [UInt8] = [0]
-  static let entries: [UInt8] = [1]
+  static let entries = [entrySection]
   static let groups: [UInt8] = [2]
   static let allConsumers: [UInt8] = [3]
-  static let nodes: [UInt8] = [6]
+  static let nodes = [nodeSection]
+  static let entrySection: UInt8 = 1
+  static let nodeSection: UInt8 = 6
 
   static func node(_ first: StreamID) -> [UInt8] { join(nodes, first) }
 

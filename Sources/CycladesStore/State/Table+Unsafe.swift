@@ -141,6 +141,10 @@ internal import CCycladesTable
 
   func contains(_ key: RawSpan) -> Bool { find(key, isUse: false) != nil }
 
+  /// Counts a use for LRU and LFU; false if the key is missing.
+  @discardableResult
+  func noteUse(of key: RawSpan) -> Bool { find(key) != nil }
+
   func kind(of key: RawSpan) -> ValueKind? {
     guard let entry = find(key, isUse: false) else { return nil }
     return ValueKind(stored: entry.kind)

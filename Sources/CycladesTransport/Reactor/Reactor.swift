@@ -404,6 +404,15 @@ public final class Reactor {
   /// undelivered. Costs a system call.
   package func hasEnded(_ connection: ConnectionID) -> Bool { core.hasEnded(connection) }
 
+  /// Keeps a stream connection open after its peer has reset it. The input that has arrived is then
+  /// delivered up to its end, and output is discarded.
+  package func outliveReset(_ connection: ConnectionID, _ outlives: Bool) {
+    core.outliveReset(connection, outlives)
+  }
+
+  /// Whether the connection has outlived a reset.
+  package func isReset(_ connection: ConnectionID) -> Bool { core.isReset(connection) }
+
   /// Whether the connection has a backlog, part of which the peer's machine has acknowledged recently.
   /// Costs system calls.
   package func isTransferring(_ connection: ConnectionID, within duration: Duration) -> Bool {

@@ -287,6 +287,14 @@ internal import CCycladesReactor
     unsafe cyc_connection_has_ended(raw, connection.rawValue)
   }
 
+  func outliveReset(_ connection: ConnectionID, _ outlives: Bool) {
+    unsafe cyc_connection_outlive_reset(raw, connection.rawValue, outlives)
+  }
+
+  func isReset(_ connection: ConnectionID) -> Bool {
+    unsafe cyc_connection_is_reset(raw, connection.rawValue)
+  }
+
   func peer(_ connection: ConnectionID) -> SocketAddress? {
     var address = cyc_address()
     guard unsafe cyc_connection_peer(raw, connection.rawValue, &address) else { return nil }

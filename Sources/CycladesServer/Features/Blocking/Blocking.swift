@@ -71,7 +71,7 @@ final class Blocking: IterationFeature, BlockingHandler {
       return false
     }
     // The client may be gone, and the element would be lost.
-    guard !client.hasInputEnded else {
+    guard !client.hasInputEnded, !reactor.isReset(client.connection) else {
       client.end()
       return true
     }

@@ -2,37 +2,76 @@ import CycladesStore
 import CycladesSupport
 import CycladesTransport
 
-/// Returns freed memory to the system, which glibc does by itself only at the end of a heap.
+/// Returns the freed memory of one reactor to the system, which glibc does by itself only at the end
+/// of a heap.
 ///
-/// Trimming blocks the event loop, so it backs off while it gains little.
-struct HeapTrimmer {
+/// Gaps that are smaller than a page stay, so a pass starts only after more memory was freed.
+final class HeapTrimmer {
+  private let reactor: Reactor
+  private var pass: TrimPass?
+  /// Those who wait for the end of the pass, and those who need one that has not begun yet.
+  private var waiters: [() -> Void] = []
+  private var nextWaiters: [() -> Void] = []
   private var checkAt = Instant(nanoseconds: 0)
-  private var retryAt = Instant(nanoseconds: 0)
-  private var backoff = Self.interval
-  /// The lowest resident size beyond the data since the last trim.
+  /// The lowest resident size beyond the data since the last pass.
   private var leastOverhead = 0
+  /// The most that this reactor's tables have allocated since the last pass began.
+  private var mostAllocated = 0
 
   private static let interval = Duration.seconds(1)
-  private static let backoffMax = Duration.seconds(300)
+  private static let stepInterval = Duration.milliseconds(1)
   private static let gainMin = 4 << 20
-  /// Trimming takes at most one part in so many of the time.
-  private static let dutyDivisor = 20
 
-  mutating func trimIfDue(usedBytes: Int, on reactor: Reactor) {
-    guard reactor.now >= checkAt, !reactor.isSimulated else { return }
-    let start = reactor.clock
-    let overhead = residentBytes() - usedBytes
+  init(_ reactor: Reactor) { self.reactor = reactor }
+
+  var isTrimming: Bool { pass != nil }
+
+  /// - Parameters:
+  ///   - usedBytes: the data of the whole node.
+  ///   - allocatedBytes: what this reactor's tables have allocated.
+  func trimIfDue(usedBytes: Int, allocatedBytes: @autoclosure () -> Int) {
+    guard reactor.now >= checkAt, pass == nil, !reactor.isSimulated else { return }
+    checkAt = reactor.now + Self.interval
+    let (overhead, allocated) = (residentBytes() - usedBytes, allocatedBytes())
     let gainMin = max(Self.gainMin, usedBytes / 16)
-    let hasGrown = overhead - leastOverhead > gainMin
     leastOverhead = min(leastOverhead, overhead)
-    checkAt = start + Self.interval
-    // Removed keys are freed incrementally, so a trim may have come too early.
-    guard hasGrown || start >= retryAt && overhead > gainMin else { return }
-    StoreShard.releaseFreeMemory()
-    leastOverhead = residentBytes() - usedBytes
-    let hasGained = overhead - leastOverhead > gainMin
-    backoff = hasGrown || hasGained ? Self.interval : min(backoff * 2, Self.backoffMax)
-    retryAt = start + backoff
-    checkAt = start + max(Self.interval, (reactor.clock - start) * Self.dutyDivisor)
+    mostAllocated = max(mostAllocated, allocated)
+    // Removed keys are freed incrementally, and so perhaps after the overhead has grown.
+    guard overhead - leastOverhead > gainMin || mostAllocated - allocated > gainMin else { return }
+    mostAllocated = allocated
+    trim { [self] in leastOverhead = residentBytes() - usedBytes }
+  }
+
+  /// Makes a whole pass, and calls `done` in a later iteration.
+  func trim(_ done: @escaping () -> Void) {
+    if reactor.isSimulated {
+      reactor.schedule(after: .zero, done)
+      return
+    }
+    nextWaiters.append(done)
+    if pass == nil { begin() }
+  }
+
+  func release() {
+    pass = nil
+    waiters = []
+    nextWaiters = []
+  }
+
+  private func begin() {
+    waiters = exchange(&nextWaiters, with: [])
+    pass = TrimPass()
+    scheduleStep()
+  }
+
+  private func scheduleStep() {
+    reactor.schedule(after: Self.stepInterval) { [weak self] in
+      guard let self, let pass else { return }
+      if pass.step() { return scheduleStep() }
+      self.pass = nil
+      let ended = exchange(&waiters, with: [])
+      if !nextWaiters.isEmpty { begin() }
+      for done in ended { done() }
+    }
   }
 }

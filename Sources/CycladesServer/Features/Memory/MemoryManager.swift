@@ -11,6 +11,7 @@ final class MemoryManager: IterationFeature {
   private let statistics: Statistics
   private let admission: Admission
   private let sharedHost: SharedHost?
+  private let siblings: Siblings<MemoryManager>?
   private let state: Guarded<MemoryLimit>
   /// The most bytes of keys and values that were measured on this node.
   private(set) var peakBytes = 0
@@ -22,7 +23,7 @@ final class MemoryManager: IterationFeature {
   /// Only the first reactor has one.
   private let evictor: Evictor?
   private var lag = EvictionLag()
-  private var trimmer = HeapTrimmer()
+  private let trimmer: HeapTrimmer
   /// Of this reactor's shards, at the last measurement.
   private var ownBytes = 0
   /// What transactions have staged, if `ownBytes` leaves that out.
@@ -35,11 +36,16 @@ final class MemoryManager: IterationFeature {
   private static let requestBytesMin = 16 << 10
   /// A node whose eviction is stuck for so long no longer holds up the writers of the others.
   private static let stuckDelay = Duration.seconds(2)
+  private static let trimPollInterval = Duration.milliseconds(10)
 
-  init(_ clients: Clients, admission: Admission, host: SharedHost?) {
+  init(
+    _ clients: Clients, admission: Admission, host: SharedHost?, siblings: Siblings<MemoryManager>?
+  ) {
+    self.siblings = siblings
     cluster = clients.cluster
     statistics = clients.statistics
     throttle = clients.throttle
+    trimmer = HeapTrimmer(cluster.reactor)
     evictor = cluster.share.index == 0 ? Evictor(cluster) : nil
     self.admission = admission
     sharedHost = host
@@ -83,7 +89,23 @@ final class MemoryManager: IterationFeature {
     throttle.noteProgress(at: cluster.reactor.now)
   }
 
+  /// MEMORY PURGE. Has all reactors return their freed memory, and calls `done` in a later iteration.
+  func purge(_ done: @escaping () -> Void) {
+    siblings?.tellOthers { $0.trimmer.trim {} }
+    trimmer.trim { [weak self] in self?.awaitSiblingTrims(done) }
+  }
+
+  private func awaitSiblingTrims(_ done: @escaping () -> Void) {
+    guard let siblings else { return done() }
+    siblings.askOthers({ $0.trimmer.isTrimming }) { [weak self] areTrimming in
+      guard areTrimming.contains(true) else { return done() }
+      self?.cluster.reactor.schedule(after: Self.trimPollInterval) { self?.awaitSiblingTrims(done) }
+    }
+  }
+
   // MARK: - Feature
+
+  func release() { trimmer.release() }
 
   var noticeKinds: [NoticeKind] { [.memory, .evictionLag] }
 
@@ -127,7 +149,8 @@ final class MemoryManager: IterationFeature {
     publishShortage()
     if let notice { cluster.host.remind(notice.rawSpan) }
     evict(used: used, now)
-    trimmer.trimIfDue(usedBytes: used, on: cluster.reactor)
+    trimmer.trimIfDue(
+      usedBytes: used, allocatedBytes: cluster.localShards.reduce(0) { $0 + $1.allocatedBytes })
     // A cache can stage any value that it could store.
     let overstaged = max(0, stagedBytes - (limit ?? 0))
     let growth = state.value.growth(ofEachOf: cluster.table.shards.count, used: used + overstaged)

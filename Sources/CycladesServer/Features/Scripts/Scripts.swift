@@ -14,6 +14,7 @@ final class Scripts {
   let window: SourceWindow
   private let cluster: ClusterView
   private let router: Router
+  private let admission: Admission
   private let access: AccessControl
   private let subscribers: SubscriberUpdates
   private let parser: RequestParser
@@ -30,12 +31,13 @@ final class Scripts {
   private static let librarySourcesMax = 128
 
   init(
-    _ cluster: ClusterView, directory: ScriptDirectory, router: Router, access: AccessControl,
-    pubSub: PubSub
+    _ cluster: ClusterView, directory: ScriptDirectory, router: Router, admission: Admission,
+    access: AccessControl, pubSub: PubSub
   ) {
     self.cluster = cluster
     self.directory = directory
     self.router = router
+    self.admission = admission
     self.access = access
     window = SourceWindow(cluster)
     subscribers = SubscriberUpdates(cluster, pubSub: pubSub)
@@ -102,7 +104,7 @@ final class Scripts {
   private func submit(
     _ call: ScriptCall, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Bool {
-    let (command, version) = (call.command, client.session.version)
+    let (command, source, version) = (call.command, call.source, client.session.version)
     guard var destination = router.destination(of: command, arguments, for: client) else {
       return true
     }
@@ -110,39 +112,40 @@ final class Scripts {
     if !cluster.isUnsharded, client.port == .plain, hasLargeArgument(arguments),
       cluster.table.shards.count > 1, cluster.version.has(.retainedCalls),
       arguments.integer(2) == 0
-        || cluster.coordinator.expectsSeveralShards(ofScript: call.source.digest) ?? !command
+        || cluster.coordinator.expectsSeveralShards(ofScript: source.digest) ?? !command
           .isReadOnly
     {
       destination = .severalShards
     }
-    let needs = call.source.needs.union(ScriptNeeds(arguments: arguments))
+    let needs = source.needs.union(ScriptNeeds(arguments: arguments))
     // Only the log orders a read after the shard's other calls of TIME, and after the counts.
     let isRead = command.isReadOnly && needs.isDisjoint(with: [.clock, .subscribers])
     let kind: ProgramOrder.Kind = isRead ? .read : .write
-    let admission = client.node.admission
     if !admission.isRestricted, case .shard(let group) = destination,
-      call.source.uploads.isStored(call.source.bytes, in: group, of: cluster)
+      source.uploads.isStored(source.bytes, in: group, of: cluster)
     {
       func wrap() -> [UInt8] {
         var context = context(for: client, kind, needs, to: destination)
-        context.digest = call.source.digest
+        context.digest = source.digest
         context.callsFunction = call.function?.isEmpty == false
         context.wrap(
           command, arguments, hasSource: call.function == nil, version, database: client.database,
           into: &wrapper)
         return wrapper.bytes
       }
-      guard needs.isDisjoint(with: [.publishing, .subscribers]),
-        router.pipelines(script: command, arguments, in: group, for: client)
-      else {
-        return router.submit(kind, to: destination, for: client, wrap) != nil
+      if !cluster.isUnsharded, mayPipeline(needs, of: client),
+        router.pipeline(to: destination, for: client, source: (source.digest, source.bytes), wrap)
+          != nil
+      {
+        return true
       }
-      router.pipeline(wrap(), call.source.bytes, in: group, for: client)
-      return true
+      return router.submit(kind, to: destination, for: client, wrap) != nil
     }
     var calls = ScriptBatch()
     calls.add(call, arguments)
-    return submit(calls, kind, to: destination, for: client) {
+    return submit(
+      calls, kind, to: destination, for: client, isPipelinable: !hasLargeArgument(arguments)
+    ) {
       var packed = Databases.marking(
         PackedCommand.pack(command, arguments, version), client.database)
       if admission.exhausted != nil { PackedCommand.noteShortage(in: &packed) }
@@ -150,24 +153,35 @@ final class Scripts {
     } != nil
   }
 
+  /// A script that shares a transaction may use nothing but its declared keys.
+  private func mayPipeline(_ needs: ScriptNeeds, of client: ClientConnection) -> Bool {
+    client.pipelinesScripts && needs.isDisjoint(with: [.publishing, .subscribers])
+  }
+
   private func hasLargeArgument(_ arguments: borrowing Arguments) -> Bool {
     let limit = largeArgumentBytes
-    for index in 3..<arguments.count where arguments[index].byteCount > limit { return true }
+    for index in 3..<max(3, arguments.count) where arguments[index].byteCount > limit {
+      return true
+    }
     return false
   }
 
   /// Submits a packed command or transaction, with what its scripts need. Returns its sequence, or
   /// `nil` if it must wait.
+  ///
+  /// - Parameter isPipelinable: whether it may join the connection's pipeline across shards.
   func submit(
     _ calls: ScriptBatch, _ kind: ProgramOrder.Kind, to destination: Destination,
-    for client: ClientConnection,
-    _ packed: () -> [UInt8]
+    for client: ClientConnection, isPipelinable: Bool = false, _ packed: () -> [UInt8]
   ) -> UInt64? {
-    guard !calls.isEmpty, sendsContext else {
-      return router.submit(kind, to: destination, for: client, packed)
+    func send(_ packed: () -> [UInt8]) -> UInt64? {
+      let mayShare = isPipelinable && (calls.isEmpty || mayPipeline(calls.needs, of: client))
+      return (mayShare ? router.pipeline(to: destination, for: client, packed) : nil)
+        ?? router.submit(kind, to: destination, for: client, packed)
     }
+    guard !calls.isEmpty, sendsContext else { return send(packed) }
     if window.pauses(client, byteCount: calls.sourceBytes, to: destination) { return nil }
-    let sequence = router.submit(kind, to: destination, for: client) {
+    let sequence = send {
       var context = context(for: client, kind, calls.needs, to: destination)
       context.sources = calls.sources.map(\.bytes)
       context.references = calls.references

@@ -4,8 +4,8 @@ import CycladesStore
 /// A connection's watched keys and queued commands, from the first WATCH or MULTI to EXEC or
 /// DISCARD.
 ///
-/// EXEC submits one log entry if all keys are in one shard, and otherwise goes to the transaction
-/// coordinator. Watched keys travel with their versions, so nothing is locked before EXEC.
+/// EXEC submits one log entry if all keys are in one shard. Otherwise, and in a pipeline across shards, it
+/// goes to the transaction coordinator. Watched keys travel with their versions, so nothing is locked before EXEC.
 final class ClientTransaction {
   /// One queued command.
   enum Step {

@@ -380,6 +380,7 @@ final class Transactions: Feature {
     guard
       let sequence = scripts.submit(
         transaction.scripts, .write, to: destination, for: client,
+        isPipelinable: transaction.watchedCount == 0,
         { transaction.builder.finish(version) }
       )
     else { return false }

@@ -15,6 +15,8 @@ internal import CycladesTransport
 final class InteractiveExecution {
   private let transaction: Transaction
   private let attempt: OpenAttempt
+  /// The program and those of its group, or the items of a pipeline.
+  private let programs: [TransactionProgram]
   private let graph: CallGraph
   private let copies: KeyCopies
   private let clock = AttemptClock()
@@ -34,6 +36,7 @@ final class InteractiveExecution {
 
   private var program: TransactionProgram { transaction.program }
   private var coordinator: TransactionCoordinator { transaction.coordinator }
+  private var isProbing: Bool { transaction.mode == .probing }
 
   init(_ transaction: Transaction, _ plan: TransactionPlan, _ host: any TransactionHost) {
     self.transaction = transaction
@@ -41,14 +44,21 @@ final class InteractiveExecution {
     attempt = OpenAttempt(transaction, home: Self.home(of: transaction, plan, host.table), host)
     graph = CallGraph(retainsCalls: host.version.has(.retainedCalls))
     copies = KeyCopies(attempt, graph)
-    deadline = host.now + transaction.coordinator.timeout / (transaction.group == nil ? 1 : 2)
+    let program = transaction.program
+    programs =
+      program.form == .pipeline
+      ? program.pipeline.programs(transaction.coordinator.list)
+      : [program] + (transaction.group?.members.map(\.program) ?? [])
+    // If several take too long together, they need time to run one by one.
+    deadline = host.now + transaction.coordinator.timeout / (programs.count == 1 ? 1 : 2)
     scheduleRenewal()
   }
 
   private static func home(of transaction: Transaction, _ plan: TransactionPlan, _ table: SlotTable)
     -> Int
   {
-    (transaction.program.session == nil ? plan.uses.first?.shard : nil)
+    if transaction.program.form == .pipeline { return plan.home }
+    return (transaction.program.session == nil ? plan.uses.first?.shard : nil)
       ?? table.shard(of: plan.sessionSlot)
   }
 
@@ -59,22 +69,21 @@ final class InteractiveExecution {
     coordinator.counters.programRuns += 1
     copies.run(until: deadline) { [self] in
       ProgramRun(graph, splitter, attempt, copies, clock).run(
-        [program] + (transaction.group?.members.map(\.program) ?? []), room: room,
-        isProbe: transaction.isProbing)
+        programs, room: room, isProbe: isProbing)
     } then: { [self] ending in
       extendLockTimeout()
-      let wasProbing = transaction.isProbing
-      if graph.hasCalls(outside: attempt.home) { transaction.isProbing = false }
+      let wasProbing = isProbing
+      if graph.hasCalls(outside: attempt.home) { transaction.noteLeftShard() }
       if let transfer = splitter.transfer { return start(transfer) }
       switch ending {
       case .executed(let replies) where agreedTime != nil:
         transaction.group?.replies = Array(replies.dropFirst())
-        clock.advanceIfBehind() ? advance() : decide(replies[0], isRejected: false)
+        clock.advanceIfBehind() ? advance() : decide(reply(from: replies), isRejected: false)
       // It may have reached only the lower limits of a probe.
       case .rejected where agreedTime != nil && wasProbing:
-        transaction.isProbing ? moveToShard() : advance()
+        isProbing ? moveToShard() : advance()
       case .rejected(let reply) where agreedTime != nil: decide(reply, isRejected: true)
-      case _ where transaction.isProbing && isLongProbe: moveToShard()
+      case _ where isProbing && isLongProbe: moveToShard()
       case _ where coordinator.host?.now ?? deadline >= deadline:
         let error =
           "-TRYAGAIN the calls across shards have taken longer than --request-timeout; not executed\r\n"
@@ -85,6 +94,10 @@ final class InteractiveExecution {
         prepare(trials)
       }
     }
+  }
+
+  private func reply(from replies: [[UInt8]]) -> [UInt8] {
+    program.form == .pipeline ? replies.flatMap(\.encoded) : replies[0]
   }
 
   private var isLongProbe: Bool {
@@ -112,7 +125,8 @@ final class InteractiveExecution {
 
   /// Shards need only the clock and the subscriber counts.
   private var contextWithoutSources: [UInt8] {
-    guard var context = program.scriptContext(coordinator.list) else { return [] }
+    let contexts = programs.lazy.compactMap { $0.scriptContext(self.coordinator.list) }
+    guard var context = contexts.first else { return [] }
     (context.sources, context.references, context.digest, context.permissions) = ([], [:], nil, nil)
     return context.wrap([])
   }
@@ -134,8 +148,8 @@ final class InteractiveExecution {
       return retry(after: .unreachable, in: shards.filter { !host.isReachable($0) })
     }
     let steps = shards.map { (shard: $0, step: step(trials[$0]!, in: $0)) }
-    attempt.prepare(steps, abandons: transaction.group == nil ? nil : hasBystanders) {
-      [self] results in
+    let abandons = transaction.group == nil ? transaction.retries.abandons : hasBystanders
+    attempt.prepare(steps, abandons: abandons) { [self] results in
       var left = trials
       for case (let shard, .success(let vote)) in zip(shards, results) {
         graph.record(vote.trial?.results ?? [], of: left.removeValue(forKey: shard)!)
@@ -155,8 +169,9 @@ final class InteractiveExecution {
 
   private func prepareWhenUnlocked(_ trials: [Int: [Call]]) {
     Coverage.mark(.trialWaited)
-    transaction.retries.schedule(
-      after: .conflict, waitingFor: { trials.mapValues { _ in LockNeed(mode: .extend) } },
+    coordinator.scheduler.retry(
+      transaction.retries, after: .conflict,
+      waitingFor: { trials.mapValues { _ in LockNeed(mode: .extend) } },
       { [self] in prepare(trials) }, timedOut: { [self] in attempt.abort(.timedOut) })
   }
 
@@ -207,7 +222,7 @@ final class InteractiveExecution {
   private func fail(_ reply: [UInt8]) {
     if transaction.group == nil { return attempt.abort(.rejected(reply)) }
     attempt.release()
-    transaction.dissolveGroup()
+    coordinator.scheduler.dissolveGroup(of: transaction)
   }
 
   /// - Parameter shards: those in which the last trials have met the error.
@@ -216,11 +231,11 @@ final class InteractiveExecution {
       return decide(Share(form: program.form).failure(reply), isRejected: true)
     }
     let needs = graph.lockNeeds
-    transaction.contendedKeys = Array(
+    transaction.place.membership.contendedKeys = Array(
       shards.flatMap { needs[$0]?.footprint.writes ?? [] }.prefix(HotKeys.keysMax))
     if error.isLasting {
       for (one, hash) in stalledKeys(in: shards, areSilent: error != .stalled) {
-        one.stalledKeysHash = shards.isEmpty ? one.retries.ticket.id.digest : hash
+        one.place.membership.stalledKeysHash = shards.isEmpty ? one.retries.ticket.id.digest : hash
       }
     }
     attempt.retry(after: error) { needs }

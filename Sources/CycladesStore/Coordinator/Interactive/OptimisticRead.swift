@@ -19,15 +19,17 @@ final class OptimisticRead {
 
   /// - Parameter takeLocks: runs the transaction if this cannot answer.
   static func run(_ transaction: Transaction, otherwise takeLocks: @escaping () -> Void) {
-    guard let host = transaction.coordinator.host, host.version.has(.unloggedLoans),
-      host.table.shards.count > 1, admits(transaction.program, transaction.coordinator.list)
-    else { return takeLocks() }
+    guard let host = transaction.coordinator.host, admits(transaction) else { return takeLocks() }
     OptimisticRead(transaction, host, takeLocks).advance()
   }
 
   /// A script that may write is worth a try while there is no room for its log entries.
-  private static func admits(_ program: TransactionProgram, _ list: ArgumentList) -> Bool {
-    program.session == nil && program.watched.isEmpty
+  static func admits(_ transaction: Transaction) -> Bool {
+    guard let host = transaction.coordinator.host, host.version.has(.unloggedLoans),
+      host.table.shards.count > 1
+    else { return false }
+    let (program, list) = (transaction.program, transaction.coordinator.list)
+    return program.session == nil && program.watched.isEmpty
       && program.commands.allSatisfy {
         PackedCommand.command(of: $0)?.isReadOnly == true
           || PackedCommand.decode($0.rawSpan, into: list)?.isShortOfMemory == true

@@ -29,10 +29,13 @@ extension Shard {
     guard wanted != .exactly(.zero) else {
       return reply.appendError("ERR The ID specified in XADD must be greater than 0-0")
     }
-    guard admits(call[0], .stream, &reply) else { return }
     var state = StreamState()
+    var node: StreamNode?
     if let entry = table.find(call[0]) {
-      state = Collection(entry).stream
+      guard ValueKind(stored: entry.kind) == .stream else { return reply.appendWrongType() }
+      let stream = Collection(entry)
+      state = stream.stream
+      node = stream.lastNode
     } else if !trim.createsStream {
       return reply.appendNull(call.version)
     }
@@ -49,15 +52,14 @@ extension Shard {
       state.last = id
       // Wrapping, because XSETID may have set the largest value.
       state.added &+= 1
-      var node: StreamNode?
-      if clusterVersion.has(.redis74Streams) {
-        node =
-          withStream(at: call[0]) { $0.lastNode(adding: id, fields) }
-          ?? StreamNode(id, fields)
+      if !clusterVersion.has(.redis74Streams) {
+        node = nil
+      } else if node?.append(id, fields) != true {
+        node = StreamNode(id, fields)
       }
       _ = table.edit(call[0], .stream, creates: true) { edit in
         edit.put(state)
-        edit.put(StreamKey.entries, id, fields)
+        edit.put(StreamKey.entrySection, id, fields)
         if let node { edit.put(last: node) }
       }
       reply.append(id)

@@ -65,7 +65,7 @@ extension ShareRunner {
     _ = SizedItems.forEach(commands.rawSpan) { bytes in
       for key in UnpackedCommand(bytes.array, store.inner)?.keys ?? []
       where !scratch.shard.table.contains(key.rawSpan) {
-        if !store.shard.scope.borrowed.contains(key), store.shard.table.contains(key.rawSpan) {
+        if !store.shard.scope.borrowed.contains(key), store.shard.table.noteUse(of: key.rawSpan) {
           // A copy of a collection shares its nodes.
           _ = scratch.shard.table.copy(key.rawSpan, from: store.shard.table)
         } else if store.shard.needsLookups {

@@ -3,9 +3,9 @@ internal import DequeModule
 
 /// Limits how many scripts of a coordinator make attempts at a time.
 ///
-/// Only its attempts show which keys a script needs, so ``LocalContention`` cannot keep a crowd from
-/// meeting at one lock. Those that wait here cost the shards nothing, and profit from what the first
-/// have found out. The limit grows while scripts meet no lock.
+/// Only its attempts show which keys a script needs, and thousands that meet at one lock would all time
+/// out. Those that wait here cost the shards nothing, and profit from what the first have found out. The
+/// limit grows while scripts meet no lock.
 final class ScriptAdmission {
   private var waiting: Deque<Transaction> = []
   /// When each of the admitted stops counting, because it may be stuck.
@@ -26,12 +26,12 @@ final class ScriptAdmission {
     advance(transaction.coordinator)
   }
 
-  /// Call when a transaction has ended, or waits within its coordinator; idempotent.
-  func leave(_ transaction: Transaction) {
+  /// Call when a transaction has ended, has joined a group, or has stalled; idempotent.
+  func leave(_ transaction: Transaction, hasCommitted: Bool = false) {
     guard admitted.removeValue(forKey: transaction.retries.ticket.id) != nil else { return }
     if transaction.retries.hasWaited || waiting.isEmpty {
       limit = max(limit - 1, Self.limitMin)
-    } else if transaction.hasCommitted {
+    } else if hasCommitted {
       limit += 1
     }
     if waiting.isEmpty { return }

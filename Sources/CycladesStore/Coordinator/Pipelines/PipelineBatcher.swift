@@ -1,24 +1,6 @@
-package import CycladesStateMachine
+internal import CycladesStateMachine
 internal import CycladesTransport
 internal import DequeModule
-
-/// Consecutive commands of one connection: those that are ``Command/isPipelinable``, and from cluster
-/// version 6 calls of stored scripts whose keys share a slot.
-package struct Pipeline {
-  /// Gets the result of a batch. If that was executed, the range has this pipeline's sized replies.
-  package typealias Completion = (TransactionResult, Range<Int>) -> Void
-
-  /// Packed commands, each after its 32-bit size.
-  package var commands = Reply()
-  package var count = 0
-  /// Whether all are ``Command/isValidatable``.
-  package var isRead = true
-
-  /// No key of such a command is too long, so none of its parts can fail alone.
-  package static let commandBytesMax = 256 << 10
-
-  package init() {}
-}
 
 /// Group commit for pipelines across shards.
 ///
@@ -34,7 +16,7 @@ final class PipelineBatcher {
   }
 
   private final class Batch {
-    var commands = Reply()
+    var pipeline = Pipeline()
     var members: [Member] = []
     /// The timeout of its members.
     let retries: Retries
@@ -43,15 +25,26 @@ final class PipelineBatcher {
 
     init(_ retries: Retries) { self.retries = retries }
 
-    /// A batch of the members at some positions.
-    func part(where isIncluded: (Int) -> Bool) -> Batch {
-      let (part, all) = (Batch(retries), commands.bytes)
+    /// Adds a member, whose items begin at an offset of another pipeline.
+    func add(_ member: Member, at offset: Int, of other: borrowing Pipeline) {
+      pipeline.append(offset..<offset + member.byteCount, count: member.count, of: other)
+      members.append(member)
+    }
+
+    /// Visits the members, with their position and the offset of their items.
+    func forEachMember(_ visit: (Member, _ index: Int, _ offset: Int) -> Void) {
       var offset = 0
       for (index, member) in members.enumerated() {
-        defer { offset += member.byteCount }
-        guard isIncluded(index) else { continue }
-        part.members.append(member)
-        part.commands.append(all.rawSpan.extracting(offset..<offset + member.byteCount))
+        visit(member, index, offset)
+        offset += member.byteCount
+      }
+    }
+
+    /// A batch of the members at some positions.
+    func part(where isIncluded: (Int) -> Bool) -> Batch {
+      let part = Batch(retries)
+      forEachMember { member, index, offset in
+        if isIncluded(index) { part.add(member, at: offset, of: pipeline) }
       }
       return part
     }
@@ -64,21 +57,11 @@ final class PipelineBatcher {
     }
 
     private func noteBlocked(_ isBlocked: (RawSpan) -> Bool) -> Bool {
-      let (all, list) = (commands.bytes, retries.coordinator.list)
+      let (all, reader) = (pipeline.items.bytes, PipelineItemReader())
       var found = [Bool](repeating: false, count: members.count)
-      var offset = 0
-      for (index, member) in members.enumerated() {
-        defer { offset += member.byteCount }
-        _ = SizedItems.forEach(all.rawSpan.extracting(offset..<offset + member.byteCount)) { item in
-          let bytes = PackedCommand.unwrapped(item)
-          guard let header = PackedCommand.decode(bytes, into: list),
-            let command = Command.coded(header.code)
-          else { return }
-          let arguments = Arguments(bytes, list)
-          for position in command.keyPositions(ofPacked: arguments)
-          where isBlocked(arguments[position]) {
-            found[index] = true
-          }
+      forEachMember { member, index, offset in
+        reader.forEachKey(of: all.rawSpan.extracting(offset..<offset + member.byteCount)) {
+          if isBlocked($0) { found[index] = true }
         }
       }
       blocked = found.contains(true) && found.contains(false) ? found : nil
@@ -87,7 +70,7 @@ final class PipelineBatcher {
 
     var program: TransactionProgram {
       TransactionProgram(
-        form: .pipeline, pipeline: commands.bytes,
+        form: .pipeline, pipeline: pipeline,
         mayShareLocks: retries.coordinator.host?.version.has(.orderedWrites) == true)
     }
   }
@@ -95,12 +78,20 @@ final class PipelineBatcher {
   private final class Lane {
     var waiting: Deque<Batch> = []
     var running: TransactionID?
-    var wave = ClientWave()
     /// The size and the duration of the last batch.
     var byteCount = 0
     var duration = Duration.zero
 
     var memberCount: Int { waiting.first?.members.count ?? 0 }
+
+    /// The batch that is filling.
+    func open(_ coordinator: TransactionCoordinator) -> Batch {
+      if let last = waiting.last, last.pipeline.items.byteCount < batchBytes { return last }
+      let batch = Batch(Retries(coordinator))
+      batch.pipeline.items.reserve(byteCount)
+      waiting.append(batch)
+      return batch
+    }
   }
 
   private let (reads, writes) = (Lane(), Lane())
@@ -113,34 +104,22 @@ final class PipelineBatcher {
     _ pipeline: borrowing Pipeline, _ coordinator: TransactionCoordinator,
     _ done: @escaping Pipeline.Completion
   ) {
-    let bytes = pipeline.commands.bytes
-    add(
-      bytes.rawSpan, Member(count: pipeline.count, byteCount: bytes.count, done: done),
-      to: pipeline.isRead ? reads : writes, coordinator)
-  }
-
-  private func add(
-    _ commands: RawSpan, _ member: Member, to lane: Lane, _ coordinator: TransactionCoordinator
-  ) {
-    if lane.waiting.last?.commands.byteCount ?? .max >= Self.batchBytes {
-      lane.waiting.append(Batch(Retries(coordinator)))
-      lane.waiting.last!.commands.reserve(lane.byteCount)
-    }
-    let batch = lane.waiting.last!
-    batch.commands.append(commands)
-    batch.members.append(member)
+    let member = Member(count: pipeline.count, byteCount: pipeline.items.byteCount, done: done)
+    (pipeline.traits.isRead ? reads : writes).open(coordinator).add(member, at: 0, of: pipeline)
   }
 
   static func runAlone(
-    _ commands: [UInt8], _ retries: Retries, _ done: @escaping Pipeline.Completion
+    _ pipeline: Pipeline, _ retries: Retries, _ done: @escaping Pipeline.Completion
   ) {
-    Transaction(TransactionProgram(form: .pipeline, pipeline: commands), retries) {
+    Transaction(TransactionProgram(form: .pipeline, pipeline: pipeline), retries) {
       done($0, $0.completion.reply.indices)
+      retries.coordinator.flush()
     }.start()
   }
 
   func removeAll() { (reads.waiting, writes.waiting) = ([], []) }
 
+  /// Starts the batches that are due, and sends the commits that were held for them.
   func flush(_ coordinator: TransactionCoordinator) {
     start(reads, coordinator)
     start(writes, coordinator)
@@ -148,52 +127,70 @@ final class PipelineBatcher {
 
   private func start(_ lane: Lane, _ coordinator: TransactionCoordinator) {
     guard let startedAt = coordinator.host?.now else { return }
-    if lane.wave.shouldWait(
-      having: lane.waiting.count > 1 ? Int(Int32.max) : lane.memberCount, at: startedAt)
-    {
-      return
-    }
-    if lane === writes { coordinator.sendHeldCommits() }
+    let isRead = lane === reads
+    let count = lane.waiting.count > 1 ? Int(Int32.max) : lane.memberCount
+    if coordinator.scheduler.delaysBatch(ofReads: isRead, having: count, at: startedAt) { return }
+    if !isRead { coordinator.sendHeldCommits() }
     guard lane.running == nil, let batch = lane.waiting.popFirst() else { return }
     let id = coordinator.nextID()
-    (lane.running, lane.byteCount) = (id, batch.commands.byteCount)
+    (lane.running, lane.byteCount) = (id, batch.pipeline.items.byteCount)
     let next = { [self] in
       if lane.running == id { lane.running = nil }
       flush(coordinator)
     }
     let wait = min(max(lane.duration * 3, Self.waits.lowerBound), Self.waits.upperBound)
     coordinator.host?.schedule(after: wait, next)
-    let program = batch.program
     let retries = batch.makeRetries()
+    let commits = isRead ? coordinator.commitsBeforeRead() : nil
     let done: ValidatedRead.Completion = { [self] result, stale in
       lane.duration = (coordinator.host?.now ?? startedAt) - startedAt
       if let host = coordinator.host,
-        let delay = lane.wave.served(
-          batch.members.count, waiting: lane.memberCount, took: lane.duration, at: host.now)
+        let delay = coordinator.scheduler.batchEnded(
+          ofReads: isRead, count: batch.members.count, waiting: lane.memberCount,
+          took: lane.duration, at: host.now)
       {
         host.schedule(after: delay) { self.flush(coordinator) }
       }
-      complete(batch, retries, result, stale: stale)
+      complete(batch, retries, result, stale: stale, rereadingAfter: commits)
       next()
     }
-    if lane === reads { return ValidatedRead(program, retries, done).attempt() }
-    let transaction = Transaction(program, retries) { done($0, []) }
-    // Other batches may be waiting for its locks.
-    transaction.holdsCommit = !coordinator.hotKeys.containsAny(of: [HotKeys.pipelines])
-    transaction.start()
+    isRead
+      ? ValidatedRead(batch.program, retries, done).attempt()
+      : Transaction(batch.program, retries) { done($0, []) }.start()
   }
 
+  /// - Parameters:
+  ///   - stale: for each item of a read, whether it must be repeated.
+  ///   - commits: those after which it is repeated as a read. Without any, it takes locks.
   private func complete(
-    _ batch: Batch, _ retries: Retries, _ result: TransactionResult?, stale: [Bool] = []
+    _ batch: Batch, _ retries: Retries, _ result: TransactionResult?, stale: [Bool] = [],
+    rereadingAfter commits: OpenCommits.Wait? = nil
   ) {
     switch result {
-    case .executed(let replies): distribute(replies, of: batch, stale: stale[...])
+    case .executed(let replies):
+      guard let rest = distribute(replies, of: batch, stale: stale[...]) else { return }
+      guard let commits else { return takeLocks(rest) }
+      commits { self.reread(rest) }
     case .failed(.unknown),
       .rejected where batch.members.count == 1, .timedOut where batch.retries.isOverdue:
       for member in batch.members { member.done(result!, 0..<0) }
     case _ where batch.members.count == 1:
-      Self.runAlone(batch.commands.bytes, Retries(within: batch.retries), batch.members[0].done)
+      Self.runAlone(batch.pipeline, Retries(within: batch.retries), batch.members[0].done)
     default: split(batch, retries)
+    }
+  }
+
+  private func reread(_ batch: Batch) {
+    let retries = batch.makeRetries()
+    ValidatedRead(batch.program, retries) { [self] result, stale in
+      complete(batch, retries, result, stale: stale)
+      flush(retries.coordinator)
+    }.attempt()
+  }
+
+  private func takeLocks(_ batch: Batch) {
+    batch.forEachMember { member, _, offset in
+      writes.open(batch.retries.coordinator).add(member, at: offset, of: batch.pipeline)
     }
   }
 
@@ -204,26 +201,29 @@ final class PipelineBatcher {
     for side in [false, true] {
       let part = batch.part { sides[$0] == side }
       let retries = part.makeRetries(partOf: batch.blocked == nil ? nil : whole)
-      Transaction(part.program, retries) { self.complete(part, retries, $0) }.start()
+      Transaction(part.program, retries) { [self] in
+        complete(part, retries, $0)
+        flush(retries.coordinator)
+      }.start()
     }
   }
 
-  private func distribute(_ replies: [UInt8], of batch: Batch, stale: ArraySlice<Bool>) {
-    let all = batch.commands.bytes
-    var (offset, start, stale) = (0, 0, stale)
-    for member in batch.members {
+  /// Gives the members their replies, and returns those with a stale one, if there are any.
+  private func distribute(_ replies: [UInt8], of batch: Batch, stale: ArraySlice<Bool>) -> Batch? {
+    var (start, stale, rest) = (0, stale, Batch?.none)
+    batch.forEachMember { member, _, offset in
       let end =
         start
         + SizedItems.offset(of: member.count, in: replies.rawSpan.extracting(droppingFirst: start))
       if stale.prefix(member.count).contains(true) {
-        let commands = all.rawSpan.extracting(offset..<offset + member.byteCount)
-        add(commands, member, to: writes, batch.retries.coordinator)
+        rest = rest ?? Batch(batch.retries)
+        rest?.add(member, at: offset, of: batch.pipeline)
       } else {
         member.done(.executed(replies), start..<end)
       }
-      offset += member.byteCount
       start = end
       stale = stale.dropFirst(member.count)
     }
+    return rest
   }
 }

@@ -1,6 +1,31 @@
 internal import CycladesStateMachine
 internal import CycladesTransport
 
+/// The waits of a coordinator that are under way.
+final class LockWaits {
+  fileprivate var all: [TransactionID: LockWait] = [:]
+
+  /// - Parameter patience: ends the wait before the deadline, and keeps a batch from being split.
+  func wait(
+    _ retries: Retries, for needs: [Int: LockNeed], expectsStall: Bool = false,
+    patience: Duration? = nil, _ done: @escaping (LockWait.Ending) -> Void
+  ) {
+    guard !needs.isEmpty, let host = retries.coordinator.host,
+      needs.keys.allSatisfy(host.isReachable)
+    else { return done(.skipped) }
+    retries.join(queuesOf: needs.keys)
+    let wait = LockWait(
+      retries, for: needs, expectsStall: expectsStall,
+      splits: patience == nil ? retries.splits : nil, among: self, done)
+    all[wait.id] = wait
+    wait.start(patience: patience)
+  }
+
+  func receive(_ grant: LockGrant) { all[grant.wait]?.granted(in: Int(grant.shard)) }
+
+  func removeAll() { all = [:] }
+}
+
 /// One wait of a transaction in the ``LockQueue`` of each of its shards.
 ///
 /// Leaders announce their grants. The renewals keep its places, and repair a lost grant or a failover.
@@ -8,12 +33,15 @@ final class LockWait {
   enum Ending {
     /// It is time for an attempt. It has had rivals in so many shards.
     case ready(contendedCount: Int)
+    /// It needs no key, or a shard has no leader to ask.
+    case skipped
     case stalled
     case timedOut
   }
 
   private let coordinator: TransactionCoordinator
-  private let id: TransactionID
+  private let waits: LockWaits
+  fileprivate let id: TransactionID
   private let ticket: Ticket
   private let needs: [Int: LockNeed]
   private let deadline: Instant
@@ -38,32 +66,31 @@ final class LockWait {
   private static let ticksMin = 2
   private static let silentTicksMax = Int(TransactionCoordinator.silenceMax / renewalInterval)
 
-  init(
-    _ ticket: Ticket, for needs: [Int: LockNeed], until deadline: Instant, expectsStall: Bool,
-    splits: Retries.Splitter?, _ coordinator: TransactionCoordinator,
-    _ done: @escaping (Ending) -> Void
+  fileprivate init(
+    _ retries: Retries, for needs: [Int: LockNeed], expectsStall: Bool, splits: Retries.Splitter?,
+    among waits: LockWaits, _ done: @escaping (Ending) -> Void
   ) {
-    self.ticket = ticket
+    coordinator = retries.coordinator
+    ticket = retries.ticket
+    deadline = retries.queueDeadline
     self.needs = needs
-    self.deadline = deadline
     self.expectsStall = expectsStall
     self.splits = splits
-    self.coordinator = coordinator
+    self.waits = waits
     self.done = done
     id = coordinator.nextID()
     positions = needs.mapValues { _ in .absent }
   }
 
-  func start(patience: Duration?) {
+  fileprivate func start(patience: Duration?) {
     if let patience {
       coordinator.host?.schedule(after: patience) { [weak self] in self?.end(.timedOut) }
     }
-    coordinator.lockWaits[id] = self
     renew()
     scheduleTick()
   }
 
-  func granted(in shard: Int) {
+  fileprivate func granted(in shard: Int) {
     if positions[shard] != nil { positions[shard] = .granted }
     advance()
   }
@@ -130,7 +157,7 @@ final class LockWait {
   }
 
   private func end(_ ending: Ending? = nil) {
-    coordinator.lockWaits[id] = nil
+    waits.all[id] = nil
     done.take()?(ending ?? .ready(contendedCount: contended.count))
   }
 }

@@ -10,8 +10,8 @@ final class BatchWait {
   /// Gets the shards to go on with, or `nil` if the batch must give up all its locks.
   typealias Completion = (Set<Int>?) -> Void
 
-  private let attempt: OpenAttempt
   private let retries: Retries
+  private let lockWaits: LockWaits
   private let checkInterval: Duration
   private let deadline: Instant
   private var nextCheck: Instant
@@ -20,30 +20,31 @@ final class BatchWait {
   /// After a longer wait its own locks would count as stalled.
   private static let durationMax = Duration.milliseconds(400)
 
-  private var coordinator: TransactionCoordinator { attempt.coordinator }
+  private var coordinator: TransactionCoordinator { retries.coordinator }
 
-  init(_ attempt: OpenAttempt, _ retries: Retries, roundTrip: Duration, at now: Instant) {
-    self.attempt = attempt
+  init(_ retries: Retries, _ lockWaits: LockWaits, roundTrip: Duration, at now: Instant) {
     self.retries = retries
+    self.lockWaits = lockWaits
     checkInterval = min(
       max(roundTrip * 4, Self.checkIntervals.lowerBound), Self.checkIntervals.upperBound)
     deadline = now + Self.durationMax
     nextCheck = now + checkInterval
   }
 
-  func wait(in shards: Set<Int>, _ done: @escaping Completion) {
+  func wait(_ attempt: OpenAttempt, in shards: Set<Int>, _ done: @escaping Completion) {
     guard let now = coordinator.host?.now, now < deadline else { return done(nil) }
     // A grant is only a hint, so short waits and failed prepares may alternate.
-    guard now < nextCheck else { return yieldToOlder(whileWaitingIn: shards, done) }
+    guard now < nextCheck else { return yieldToOlder(attempt, whileWaitingIn: shards, done) }
     let needs = Dictionary(uniqueKeysWithValues: shards.map { ($0, LockNeed(mode: .resume)) })
-    retries.wait(for: needs, patience: min(nextCheck, deadline) - now) {
-      done(shards)
-    } timedOut: { [self] in
-      yieldToOlder(whileWaitingIn: shards, done)
+    lockWaits.wait(retries, for: needs, patience: min(nextCheck, deadline) - now) { [self] ending in
+      guard case .timedOut = ending else { return done(shards) }
+      yieldToOlder(attempt, whileWaitingIn: shards, done)
     }
   }
 
-  private func yieldToOlder(whileWaitingIn shards: Set<Int>, _ done: @escaping Completion) {
+  private func yieldToOlder(
+    _ attempt: OpenAttempt, whileWaitingIn shards: Set<Int>, _ done: @escaping Completion
+  ) {
     let held = attempt.lastSlots.keys.sorted()
     let request = LockRequest(action: .check, ticket: retries.ticket)
     coordinator.send(held.map { ($0, request) }) { [self] replies in
@@ -52,7 +53,7 @@ final class BatchWait {
         guard hasYielded, let now = coordinator.host?.now else { return done(nil) }
         nextCheck = now + checkInterval
         let keepsVotes = coordinator.plantedBug == .keepsYieldedVotes
-        wait(in: keepsVotes ? shards : shards.union(blocking), done)
+        wait(attempt, in: keepsVotes ? shards : shards.union(blocking), done)
       }
     }
   }

@@ -1,0 +1,29 @@
+import CycladesPaxos
+import Testing
+
+@testable import CycladesServer
+
+extension ServerTests {
+  @Suite("Clients that exit without reading")
+  struct ClosedPipelineTests {
+    @Test("the whole pipeline runs, and a blocking command takes nothing", arguments: [1, 4])
+    func runs(shards: Int) async throws {
+      try await withCluster(shards: shards) { cluster in
+        let reader = try cluster.client(of: 2)
+        #expect(try reader.ask("RPUSH", "jobs", "only") == .integer(1))
+        // More than a connection's window, with commands that wait for those before them.
+        let blocks = (0..<150).flatMap { number in
+          [["MULTI"], ["SET", "key\(number)", "1"], ["EXEC"]]
+            + (number % 50 == 0 ? [["RENAME", "key\(number)", "moved\(number)"]] : [])
+        }
+        try cluster.client(of: 1).send(
+          pipeline: blocks + [["SET", "last", "1"], ["BLPOP", "jobs", "0"]])
+        #expect(try eventually { try reader.ask("EXISTS", "last") == .integer(1) })
+        let other = try cluster.client(of: 1)
+        #expect(
+          try eventually { try other.ask("CLIENT", "LIST").text?.contains("cmd=blpop") == false })
+        #expect(try eventually { try reader.ask("DBSIZE") == .integer(152) })
+      }
+    }
+  }
+}
