@@ -204,11 +204,14 @@ class CacheTest(NodeTest):
         client.delete(*(f"{{{number}}}page" for number in range(count)))
         wait_for(lambda: full - memory(node) > 0.7 * count * size)
         self.assertTrue(client.memory_purge())
-        # A pass ends by mapping blocks, whose first page faults.
-        time.sleep(3)
-        before = faults(node)
-        time.sleep(5)
-        self.assertLess(faults(node) - before, 50)
+
+        def is_at_rest():
+            # A pass maps a block of each size, whose first page faults.
+            before = faults(node)
+            time.sleep(5)
+            return faults(node) - before < 50
+
+        wait_for(is_at_rest, "the passes to stop")
 
 
 class ShardedCacheTest(CacheTest):

@@ -62,6 +62,16 @@ extension ClientConnection {
     resumeIfPossible()
   }
 
+  /// Receives the rest of a long pipeline if its blocking command keeps waiting. The end of the input
+  /// comes after it, and without that the command would take an element for a client that is gone.
+  func readOn(whileBlockedOn sequence: UInt64) {
+    reactor.schedule(after: Self.widenDelay) { [weak self] in
+      guard let self, isWaiting(for: sequence), slowReader.backlog == nil else { return }
+      slowReader.backlog = InputBacklog()
+      reactor.resumeReading(connection)
+    }
+  }
+
   /// Takes all input while there is a backlog.
   func appendToBacklog(_ bytes: RawSpan) {
     guard let count = slowReader.backlog?.byteCount, slowReader.backlog?.hasOverflowed == false

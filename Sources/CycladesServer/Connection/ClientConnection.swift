@@ -281,7 +281,10 @@ final class ClientConnection {
   private func mayStart(_ unparsed: Int) -> Bool {
     guard pause == nil else {
       hasUnparsedInput = true
-      if unparsed > Self.unparsedBytesMax { reactor.pauseReading(connection) }
+      if unparsed > Self.unparsedBytesMax, slowReader.backlog == nil {
+        reactor.pauseReading(connection)
+        if case .blocked(let sequence, _) = barrier { readOn(whileBlockedOn: sequence) }
+      }
       return false
     }
     let budget = clients.replyBudget
@@ -649,7 +652,10 @@ final class ClientConnection {
     // As in Redis, drop the commands of a client that gave up during CLIENT PAUSE.
     if isInClientPause { isEnding = true }
     scheduleBacklog()
-    return isDone && !postponeClose() ? .close : .keepSending
+    guard isDone, !postponeClose() else { return .keepSending }
+    // A flushing close would wait to send close_notify.
+    if reactor.isReset(connection) { close() }
+    return .close
   }
 
   /// The connection has closed. Deferred commands still run; completions will find no client.
@@ -675,6 +681,7 @@ final class ClientConnection {
 
   private func close() {
     // A flushing close also waits for the client's close, which is needless when nothing is queued.
-    reactor.close(connection, flush: reactor.queuedBytes(connection) > 0)
+    let hasOutput = reactor.queuedBytes(connection) > 0 && !reactor.isReset(connection)
+    reactor.close(connection, flush: hasOutput)
   }
 }

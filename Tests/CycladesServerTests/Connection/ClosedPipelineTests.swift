@@ -25,5 +25,27 @@ extension ServerTests {
         #expect(try eventually { try reader.ask("DBSIZE") == .integer(152) })
       }
     }
+
+    @Test(
+      "a long pipeline after a blocking command does not hide the exit", arguments: [false, true])
+    func blockedAheadOfMuchInput(exits: Bool) async throws {
+      try await withCluster(shards: 1) { cluster in
+        let other = try cluster.client(of: 1)
+        var client = Optional(try cluster.client(of: 1))
+        let value = String(repeating: "x", count: 10_000)
+        try client?.send(
+          pipeline: [["BLPOP", "jobs", "0"]] + (0..<100).map { ["SET", "key\($0)", value] })
+        try other.awaitBlocked(1)
+        if exits {
+          client = nil
+          try other.awaitBlocked(0)
+        } else {
+          other.pause(milliseconds: 300)
+        }
+        #expect(try other.ask("RPUSH", "jobs", "only") == .integer(1))
+        for _ in 0...100 { _ = try client?.read() }
+        #expect(try other.ask("DBSIZE") == .integer(exits ? 1 : 100))
+      }
+    }
   }
 }

@@ -5,7 +5,8 @@ import CycladesTransport
 /// Returns the freed memory of one reactor to the system, which glibc does by itself only at the end
 /// of a heap.
 ///
-/// Gaps that are smaller than a page stay, so a pass starts only after more memory was freed.
+/// Gaps that are smaller than a page stay, so a pass starts only after more memory was freed, or if the
+/// last one has changed the resident size.
 final class HeapTrimmer {
   private let reactor: Reactor
   private var pass: TrimPass?
@@ -17,6 +18,8 @@ final class HeapTrimmer {
   private var leastOverhead = 0
   /// The most that this reactor's tables have allocated since the last pass began.
   private var mostAllocated = 0
+  /// By how much the resident size has changed during the last pass.
+  private var lastChange = 0
 
   private static let interval = Duration.seconds(1)
   private static let stepInterval = Duration.milliseconds(1)
@@ -32,14 +35,20 @@ final class HeapTrimmer {
   func trimIfDue(usedBytes: Int, allocatedBytes: @autoclosure () -> Int) {
     guard reactor.now >= checkAt, pass == nil, !reactor.isSimulated else { return }
     checkAt = reactor.now + Self.interval
-    let (overhead, allocated) = (residentBytes() - usedBytes, allocatedBytes())
+    let (resident, allocated) = (residentBytes(), allocatedBytes())
+    let overhead = resident - usedBytes
     let gainMin = max(Self.gainMin, usedBytes / 16)
     leastOverhead = min(leastOverhead, overhead)
     mostAllocated = max(mostAllocated, allocated)
-    // Removed keys are freed incrementally, and so perhaps after the overhead has grown.
-    guard overhead - leastOverhead > gainMin || mostAllocated - allocated > gainMin else { return }
+    let hasFreed = overhead - leastOverhead > gainMin || mostAllocated - allocated > gainMin
+    // Keys are freed incrementally, and may also have come and gone during a pass.
+    let isUnsettled = abs(exchange(&lastChange, with: 0)) > Self.gainMin && overhead > gainMin
+    guard hasFreed || isUnsettled else { return }
     mostAllocated = allocated
-    trim { [self] in leastOverhead = residentBytes() - usedBytes }
+    trim { [self] in
+      lastChange = residentBytes() - resident
+      leastOverhead = overhead + lastChange
+    }
   }
 
   /// Makes a whole pass, and calls `done` in a later iteration.
