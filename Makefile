@@ -267,7 +267,7 @@ built-dependent: setup
 	GLIBC_TUNABLES=$(MALLOC) Tests/Examples/dependent.sh .build/dependent
 
 .PHONY: tutorial
-tutorial: build ## Follow docs/tutorial.md in an empty folder, and compare what its commands print.
+tutorial: build ## Follow docs/apps/tutorial.md in an empty folder, and compare what its commands print.
 	@.ci/setup test_programs
 	python3 Tests/Documentation/tutorial.py .build/release/cyclades
 

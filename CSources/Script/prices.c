@@ -15,7 +15,7 @@ static const cyc_script_prices version1 = {
 };
 
 // A step takes about 10 nanoseconds, and at least 2.7 of Redis' time, on the machine of
-// docs/limits.md. ScriptPriceTests.swift has Redis' times.
+// docs/server/limits.md. ScriptPriceTests.swift has Redis' times.
 static const cyc_script_prices version3 = {
   .is_exact = true,
   .small_block = 6, .block_bytes = 16, .string = 3, .string_bytes = 32, .copied_bytes = 32,

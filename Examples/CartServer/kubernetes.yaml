@@ -1,4 +1,4 @@
-# kubectl apply -f kubernetes.yaml, with the image of the Dockerfile. See docs/app-deployment.md.
+# kubectl apply -f kubernetes.yaml, with the image of the Dockerfile. See docs/apps/deployment.md.
 apiVersion: v1
 kind: Service
 metadata:

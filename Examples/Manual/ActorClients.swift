@@ -1,4 +1,4 @@
-// The examples of docs/actor-clients.md and docs/app-memory.md.
+// The examples of docs/apps/actor-clients.md and docs/apps/memory.md.
 
 import CycladesActors
 

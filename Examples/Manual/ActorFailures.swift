@@ -1,4 +1,4 @@
-// The example of docs/actor-failures.md.
+// The example of docs/apps/actor-failures.md.
 
 import CycladesActors
 

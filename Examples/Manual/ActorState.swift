@@ -1,4 +1,4 @@
-// The example of docs/actor-state.md.
+// The example of docs/apps/actor-state.md.
 
 import CycladesActors
 

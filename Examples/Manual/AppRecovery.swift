@@ -1,4 +1,4 @@
-// The examples of docs/app-recovery.md and docs/app-releases.md.
+// The examples of docs/apps/recovery.md and docs/apps/releases.md.
 
 import CycladesActors
 

@@ -1,4 +1,4 @@
-// The examples of docs/app-backups.md.
+// The examples of docs/apps/backups.md.
 
 import CycladesActors
 

@@ -1,4 +1,4 @@
-// The snippets of docs/client.md and docs/locks.md.
+// The snippets of docs/server/client.md and docs/server/locks.md.
 
 import CycladesClient
 

@@ -1,4 +1,4 @@
-// The examples of docs/app-deployment.md.
+// The examples of docs/apps/deployment.md.
 import CycladesActors
 import Foundation
 

@@ -26,7 +26,7 @@ do {
   try await moveMoney(ports: ports[1...], in: workspace)
   say("\n4. Computing: a MapReduce job (Examples/Tour/Words.swift)")
   try countWords(of: options.files, in: workspace)
-  say("\nAll four checks passed. To write an app of your own, follow docs/tutorial.md.")
+  say("\nAll four checks passed. To write an app of your own, follow docs/apps/tutorial.md.")
   say("The tour is a debug build: `make demo` shows the speed.")
 } catch {
   say("error: \(error)", to: .standardError)

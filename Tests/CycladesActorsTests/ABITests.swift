@@ -4,7 +4,8 @@ import Testing
 @testable import CycladesActors
 @testable import CycladesState
 
-/// One test for each row of docs/swift-abi.md. Most shortcuts fall back silently, so only these notice.
+/// One test for each row of docs/internals/swift-abi.md. Most shortcuts fall back silently, so
+/// only these notice.
 @Suite struct SwiftABITests {
   private struct Private: Error {}
   struct Named: Error {}

@@ -112,7 +112,7 @@ private struct Interleaved: Encodable {
     #expect(error?.reason == #""x" at a[1].n is not an integer that fits"#)
   }
 
-  // What docs/swift-abi.md lists.
+  // What docs/internals/swift-abi.md lists.
 
   @Test func plainEnums() {
     enum One { case only }

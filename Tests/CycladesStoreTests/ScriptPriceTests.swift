@@ -14,7 +14,7 @@ struct ScriptPriceTests {
     """
 
   /// The bodies of loops, with the nanoseconds that the faster of Redis 8.8 and Valkey 9.1 takes for
-  /// one round on the machine of docs/limits.md.
+  /// one round on the machine of docs/server/limits.md.
   private static let loops: [(body: String, nanoseconds: Int)] = [
     ("x = x + i % 7", 14), ("x = math.floor(i / 3)", 47), ("x = math.sin(i)", 70),
     ("x = {a = i}", 192), ("x = string.format('%d:%s', i, 'abc')", 393),

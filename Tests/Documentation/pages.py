@@ -37,7 +37,7 @@ def anchors(page):
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-for page in [*sorted(root.glob("*.md")), *sorted((root / "docs").glob("*.md"))]:
+for page in [*sorted(root.glob("*.md")), *sorted((root / "docs").rglob("*.md"))]:
     text = page.read_text()
     name = page.relative_to(root)
     for source, code in example.findall(text):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""tutorial.py CYCLADES [PROGRAM]: runs the commands of docs/tutorial.md in an empty folder, and compares their output.
+"""tutorial.py CYCLADES [PROGRAM]: runs the commands of docs/apps/tutorial.md in an empty folder, and checks the output.
 
 With PROGRAM, a build of Examples/Tutorial, it skips `swift build`. Otherwise it builds the page's own package against
 this clone. In the page's output, … stands for any text, and the amount of white space does not matter.
@@ -45,7 +45,7 @@ def end_group(shell):
 
 
 def main(cyclades, program=None):
-    commands = list(steps(localized((ROOT / "docs/tutorial.md").read_text())))
+    commands = list(steps(localized((ROOT / "docs/apps/tutorial.md").read_text())))
     assert len(commands) > 20, "the page's commands are not recognised"
     with Processes() as processes:
         folder = processes.folder

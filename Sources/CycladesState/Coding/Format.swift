@@ -1,5 +1,5 @@
-/// The binary format of `Codable` values: a tag, then a payload. docs/replicated-state.md has the
-/// table. Logs and snapshots store it, so it never changes.
+/// The binary format of `Codable` values: a tag, then a payload. docs/internals/formats.md has
+/// the table. Logs and snapshots store it, so it never changes.
 @usableFromInline package enum Format {
   @usableFromInline package enum Tag: UInt8, BitwiseCopyable, Sendable {
     case null, `false`, `true`

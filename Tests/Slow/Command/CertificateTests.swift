@@ -92,7 +92,8 @@ struct CertificateTests {
 
   @Test("the documented certificates pass the strict checks that Python 3.13 makes")
   func recipe() throws {
-    let page = try String(contentsOfFile: Scratch.repository + "/docs/secure.md", encoding: .utf8)
+    let page = try String(
+      contentsOfFile: Scratch.repository + "/docs/server/secure.md", encoding: .utf8)
     let commands = page.replacing("\\\n", with: "").split(separator: "\n")
       .filter { $0.hasPrefix("openssl req") }
     try #require(commands.count == 2)

@@ -10,7 +10,7 @@ import Testing
 @testable import CycladesServer
 @testable import CycladesCommandTests
 
-/// Writing a setting's default, as docs/settings.md gives it, must change nothing.
+/// Writing a setting's default, as docs/server/settings.md gives it, must change nothing.
 struct DefaultSettingsTests {
   private static let required = [
     "id": "1", "data": "data", "listen": "10.0.0.1:7001", "plain": "10.0.0.1:7101",
@@ -25,7 +25,8 @@ struct DefaultSettingsTests {
 
   /// The default of a setting; `nil` if it cannot be written.
   private func documentedDefault(of name: String) throws -> String? {
-    let page = URL(filePath: #filePath).appending(path: "../../../../docs/settings.md").standardized
+    let page = URL(filePath: #filePath).appending(path: "../../../../docs/server/settings.md")
+      .standardized
     let lines = try String(contentsOf: page, encoding: .utf8).split(separator: "\n")
     let row = try #require(lines.first { $0.hasPrefix("| `\(name)` |") })
     let word = row.split(separator: "|")[1].split(separator: " ")[0]

@@ -1,7 +1,7 @@
 internal import FoundationEssentials
 
 /// Foundation reads and builds a `Decimal` only by way of text or arithmetic, which take a
-/// microsecond. This uses its layout; see docs/swift-abi.md.
+/// microsecond. This uses its layout; see docs/internals/swift-abi.md.
 extension Decimal {
   private struct Layout {
     var exponent: Int8

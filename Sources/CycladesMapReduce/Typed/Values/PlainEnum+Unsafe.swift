@@ -1,7 +1,7 @@
 /// Enums without payloads, such as `CodingKeys`. Each value is the number of its case.
 ///
 /// Swift has no API that lists the cases of a type that is not `CaseIterable`, so this reads their
-/// count from the type's descriptor; see docs/swift-abi.md.
+/// count from the type's descriptor; see docs/internals/swift-abi.md.
 enum PlainEnum {
   /// Nil for any other type, and for more than 256 cases.
   static func cases<Value>(of type: Value.Type) -> [Value]? {
