@@ -3,6 +3,7 @@ internal import CCycladesWire
 /// The header of a frame, with its encoding and verification.
 ///
 /// `CSources/Wire/include/CCycladesWire.h` shows the layout and explains each field.
+@_documentation(visibility: internal)
 public struct WireHeader: Sendable {
   /// The size of every header in bytes.
   public static let byteCount = Int(CYC_WIRE_HEADER_SIZE)

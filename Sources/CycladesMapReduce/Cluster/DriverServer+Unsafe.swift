@@ -41,9 +41,6 @@ final class DriverServer: Endpoint {
 
   deinit { for file in files.values { close(file) } }
 
-  /// How many workers are connected.
-  var workerCount: Int { workers.count }
-
   func received(_ connection: ConnectionID, frame bytes: Bytes) {
     do {
       if Frame.kind(of: bytes) == .partData, workers[connection] != nil {

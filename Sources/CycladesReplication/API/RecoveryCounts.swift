@@ -26,6 +26,7 @@ public enum RecoveryCase: String, CaseIterable, Sendable {
 }
 
 /// The number of occurrences of each ``RecoveryCase``.
+@_documentation(visibility: internal)
 public struct RecoveryCounts: Sendable, Hashable {
   private var counts: [RecoveryCase: UInt64] = [:]
 

@@ -1,4 +1,5 @@
 public import CycladesPaxos
+package import CycladesTransport
 import Logging
 
 // Tells apart two clusters of the same name.
@@ -97,5 +98,18 @@ extension ReplicaHost {
     if founded.isEmpty { return }
     logger.notice("the cluster already exists; waiting to receive its state")
     for index in founded { leave(index) }
+  }
+}
+
+/// Delays the agreement on an origin until the nodes have been ready for it so long that all groups
+/// have leaders.
+package struct OriginDelay {
+  private var readySince: Instant?
+
+  package init() {}
+
+  package mutating func hasPassed(isReady: Bool, now: Instant) -> Bool {
+    readySince = isReady ? readySince ?? now : nil
+    return readySince.map { now - $0 >= .seconds(3) } ?? false
   }
 }

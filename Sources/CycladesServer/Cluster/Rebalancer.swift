@@ -41,8 +41,7 @@ final class Rebalancer {
   private var deadNodes = AwayMarker()
   private var standIns = StandIns()
   private var drainedLostAt: Instant?
-  /// Since when all nodes have been connected, while the cluster has no origin ID.
-  private var allConnectedSince: Instant?
+  private var originDelay = OriginDelay()
   private let resolver: PeerResolver
   /// The load of each shard by entry node; `nil` unless leadership follows the workload.
   var shardLoad: ShardLoad?
@@ -58,9 +57,6 @@ final class Rebalancer {
   /// In seconds.
   private static let announceInterval = 2
   private static let joinWarningDelay = 5
-  /// How long all nodes must be connected before they agree on the cluster's origin ID. By then all
-  /// shards have leaders.
-  private static let foundingTime = Duration.seconds(3)
   /// The most shards to which one node adds replicas at a time.
   private static let movesMax = 2
 
@@ -220,17 +216,9 @@ final class Rebalancer {
   /// it.
   private func agreeOnOrigin(_ map: ClusterMap) {
     if let origin = map.origin { return host.keep(origin: origin) }
-    guard leadsMap,
-      host.canAgreeOnOrigin(with: map.nodes.map { NodeID(rawValue: $0.id) })
-    else {
-      allConnectedSince = nil
-      return
-    }
-    let now = reactor.now
-    if allConnectedSince.map({ now - $0 < Self.foundingTime }) ?? true {
-      allConnectedSince = allConnectedSince ?? now
-      return
-    }
+    let isReady =
+      leadsMap && host.canAgreeOnOrigin(with: map.nodes.map { NodeID(rawValue: $0.id) })
+    guard originDelay.hasPassed(isReady: isReady, now: reactor.now) else { return }
     submit("origin \(host.origin ?? max(2, reactor.random()))")
   }
 

@@ -166,7 +166,7 @@ final class NodeCluster {
     if nodes[index].isUp { world.crash(index, isSilent: true) }
     releaseCrashed(index)
     nodes[index] = Node()
-    FolderRemoval.remove("\(folder)/\(index + 1)")
+    try? Files.removeTree("\(folder)/\(index + 1)")
   }
 
   /// Starts a node from the contents of its disk.
@@ -232,7 +232,7 @@ final class NodeCluster {
     for client in clients { client.stop() }
     workload.trace = nil
     clientReactor.end()
-    FolderRemoval.remove(folder)
+    try? Files.removeTree(folder)
   }
 
   // MARK: Time

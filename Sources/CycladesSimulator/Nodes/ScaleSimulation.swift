@@ -167,6 +167,6 @@ package final class ScaleSimulation {
   package func tearDown() {
     powerOff { _ in true }
     clientReactor.end()
-    FolderRemoval.remove(folder)
+    try? Files.removeTree(folder)
   }
 }

@@ -111,17 +111,14 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
     }
     do {
       switch content {
-      case .state(let state) where isChecked:
-        var bytes: [UInt8] = []
-        try State.stateCodec.stream(state) {
-          bytes.reserveCapacity($0)
-          try begin(byteCount: $0)
-        } to: {
-          bytes.append(copying: $0)
-          try append($0)
+      case .state(let state):
+        let codec = State.stateCodec
+        // An app's own codec gives all its bytes at once.
+        try codec.stream(state, begin: begin) { bytes in
+          try append(bytes)
+          if isChecked, !codec.isIncremental { _ = try codec.decodeFresh(bytes) }
         }
-        _ = try State.stateCodec.decodeFresh(bytes.rawSpan)
-      case .state(let state): try State.stateCodec.stream(state, begin: begin, to: append)
+        if isChecked, codec.isIncremental { try codec.checkDecodable(state) }
       case .encoded(let bytes):
         try begin(byteCount: bytes.count)
         try append(bytes.rawSpan)

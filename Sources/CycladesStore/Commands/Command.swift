@@ -311,6 +311,7 @@ public final class Command: Sendable {
 }
 
 /// The positions of a request's keys, in order.
+@_documentation(visibility: internal)
 public struct KeyPositions: Sequence, IteratorProtocol {
   var extra: Int?
   var position = 0

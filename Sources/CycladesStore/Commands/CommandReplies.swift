@@ -1,6 +1,7 @@
 public import CycladesStateMachine
 
 /// The replies of COMMAND and its subcommands, made from ``Command/all``.
+@_documentation(visibility: internal)
 public enum CommandReplies {
   /// Appends the reply to a COMMAND request; `arguments` is the request, its name first.
   public static func append(

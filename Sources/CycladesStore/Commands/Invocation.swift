@@ -9,7 +9,7 @@ struct Invocation: ~Escapable {
   let version: RESPVersion
   /// Whether it is applied from the log, and so must give the same result on all replicas.
   let isLogged: Bool
-  /// Whether it is the retry of a blocked command; see ``PackedCommand/noteWait(in:)``.
+  /// Whether it is the retry of a blocked command; see `PackedCommand.noteWait(in:)`.
   let hasWaited: Bool
   /// Whether it is a script whose commands must not allocate.
   let isShortOfMemory: Bool

@@ -3,6 +3,7 @@ internal import CycladesStateMachine
 
 /// The encoding of a command in the log: a numeric code, the protocol version of the reply, and the
 /// arguments after the name. `CSources/RESP/packed.c` has the byte layout.
+@_documentation(visibility: internal)
 public enum PackedCommand {
   /// The size of a request in packed form.
   ///

@@ -4,6 +4,7 @@ public import CycladesStateMachine
 /// Merges the replies to the parts of a multi-shard command, as if one shard had executed it.
 ///
 /// Parts may be added in any order. If a part failed, the first error added is the reply.
+@_documentation(visibility: internal)
 public struct ReplyJoin {
   private let join: Command.Join
   private let version: RESPVersion

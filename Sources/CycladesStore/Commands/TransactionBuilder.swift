@@ -9,6 +9,7 @@
 /// The reply is an array of the commands' replies, a null array if a watched key has changed, or an
 /// error if nothing was executed. As in Redis, a command that fails midway, for example on a key of
 /// the wrong type, leaves its error in the array, and the others still run.
+@_documentation(visibility: internal)
 public struct TransactionBuilder {
   private var watched: [[UInt8]] = []
   private var commands: [[UInt8]] = []
@@ -23,7 +24,7 @@ public struct TransactionBuilder {
   public private(set) var byteCount = 0
 
   /// Makes the transaction depend on a key: it is executed only if the key's version is still the
-  /// one that ``PackedCommand/watch(_:)`` was answered with.
+  /// one that `PackedCommand.watch(_:)` was answered with.
   public mutating func watch(_ key: [UInt8], version: Int64) {
     watched += [key, Array(String(version).utf8)]
   }

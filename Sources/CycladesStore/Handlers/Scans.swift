@@ -106,7 +106,7 @@ extension Shard {
   /// The most keys of other databases that one SCAN skips.
   private static let passedMax = 10_000
 
-  /// SCAN. ``PackedCommand`` has appended the cursor to return at the end of this shard. Within a
+  /// SCAN. `PackedCommand` has appended the cursor to return at the end of this shard. Within a
   /// script or a transaction that argument is empty, and all replicas must end the step at the same
   /// key. Before cluster version 3 they return all remaining keys for that. From version 6 the same
   /// holds for any other SCAN in the log, such as a numbered one.

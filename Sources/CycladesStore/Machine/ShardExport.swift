@@ -7,7 +7,7 @@ extension StoreShard: ExportingMachine {
   /// A point-in-time copy, like ``snapshot()``, for a reader that may be slow or stop early.
   ///
   /// The replication layer has priority: when it takes a snapshot, the copy is aborted and
-  /// ``ShardCopy/isWhole`` stays false. Returns `nil` while another snapshot is being read.
+  /// `ShardCopy.isWhole` stays false. Returns `nil` while another snapshot is being read.
   public func copy() -> ShardCopy? {
     guard current?.isOver ?? true else { return nil }
     let snapshot = ShardSnapshot(self)
@@ -91,6 +91,7 @@ extension Shard {
 }
 
 /// A point-in-time copy of a shard, which is read part by part.
+@_documentation(visibility: internal)
 public final class ShardCopy {
   private let snapshot: ShardSnapshot
 

@@ -71,7 +71,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   package func begin(seed: UInt64) { shard.table.reseed(to: seed) }
 
-  /// The rules by which the next command is applied; see ``PackedCommand/upgrade(to:)``.
+  /// The rules by which the next command is applied; see `PackedCommand.upgrade(to:)`.
   public var clusterVersion: ClusterVersion { shard.clusterVersion }
 
   /// The patterns of `--keep-together` that this shard has committed.
@@ -380,7 +380,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 // MARK: - Transactions
 
 extension StoreShard {
-  /// Executes a transaction (``TransactionBuilder`` has the format) if no watched key has changed.
+  /// Executes a transaction (`TransactionBuilder` has the format) if no watched key has changed.
   /// Executes none of it if it is malformed, out of memory or over the work budget. From cluster
   /// version 3, it is undone if it reaches that budget, or one of its scripts a limit, on the way.
   private func performTransaction(
@@ -480,7 +480,7 @@ struct WorkBudget {
 // MARK: - Slots
 
 extension StoreShard {
-  /// The keys of one slot, or their number; see ``PackedCommand/keys(in:limit:)``.
+  /// The keys of one slot, or their number; see `PackedCommand.keys(in:limit:)`.
   private func appendKeys(_ parts: Arguments, _ reply: inout Reply) {
     guard parts.count == 2, let number = parts.integer(0), let limit = parts.integer(1),
       let slot = UInt16(exactly: number).flatMap(KeySlot.init(rawValue:))

@@ -80,7 +80,7 @@ struct Reassignment: FieldRecord {
   var patterns: [[UInt8]] = []
   /// The slots of the merged shard.
   var slots = 0..<0
-  /// The round of the merge; see ``SlotTable/Split/round``.
+  /// The round of the merge; see `SlotTable.Split.round`.
   var round: UInt32 = 0
 
   var isMerge: Bool { patterns.isEmpty }

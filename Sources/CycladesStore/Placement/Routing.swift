@@ -1,12 +1,13 @@
 /// Where a data command goes.
+@_documentation(visibility: internal)
 public enum Route: Hashable, Sendable {
   /// The keys of a command that belong to one shard.
   public struct Part: Hashable, Sendable {
     /// The shard.
     public let shard: Int
-    /// The positions of the keys, for ``PackedCommand/part(_:_:positions:_:)``.
+    /// The positions of the keys, for `PackedCommand.part(_:_:positions:_:)`.
     public internal(set) var positions: [Int]
-    /// The ordinals of the keys within the command, from 0, for ``ReplyJoin/add(_:keys:)``.
+    /// The ordinals of the keys within the command, from 0, for `ReplyJoin.add(_:keys:)`.
     public internal(set) var keys: [Int]
   }
 

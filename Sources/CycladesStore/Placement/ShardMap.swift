@@ -1,6 +1,6 @@
 public import CycladesRing
 
-/// Maps shards to the nodes that hold them; ``SlotTable`` maps keys to shards.
+/// Maps shards to the nodes that hold them; `SlotTable` maps keys to shards.
 ///
 /// A shard's position on the ring is that of its first slot. From there `ReplicaPlan` chooses its
 /// nodes and `LeaderPlan` its leader. It is a pure function: the same ring, number of shards and

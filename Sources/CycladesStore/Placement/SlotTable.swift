@@ -3,6 +3,7 @@
 /// Initially slot *x* belongs to shard `x·G/16384` of *G*, rounded down. Each shard has one
 /// contiguous range, so the topology is *G* ranges and not thousands. A ``Split`` gives the upper
 /// part of a range to an empty shard, and a merge joins two neighbours, so ranges stay contiguous.
+@_documentation(visibility: internal)
 public struct SlotTable: Sendable, Equatable {
   /// A migration of slots from one shard to another.
   public struct Split: Sendable, Equatable {

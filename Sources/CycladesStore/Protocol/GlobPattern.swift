@@ -2,6 +2,7 @@ internal import CycladesStateMachine
 
 /// A pattern of Redis' glob language: `*`, `?`, `[abc]`, `[^a]`, `[a-z]`, and `\` before a literal
 /// byte. Matches bytes, not characters.
+@_documentation(visibility: internal)
 public struct GlobPattern: Sendable {
   let pattern: [UInt8]
 

@@ -35,6 +35,7 @@ public struct ProtocolViolation: Error, Hashable, Sendable, CustomStringConverti
 }
 
 /// How far an incomplete request has been parsed; see ``RequestParser/parse(_:from:)``.
+@_documentation(visibility: internal)
 public struct RequestProgress: Sendable {
   fileprivate var raw = cyc_resp_progress()
 

@@ -31,7 +31,7 @@ internal import CycladesStateMachine
 ///
 /// Stale steps are rejected. A superseded attempt can neither freeze the source nor start at the
 /// target, and a part is accepted only in the order of its stream. Each step also names the round
-/// of its split (``SlotTable/Split/round``): after a cancellation, the next migration of either
+/// of its split (`SlotTable.Split.round`): after a cancellation, the next migration of either
 /// shard has a later round.
 struct SlotOwnership: Equatable {
   /// False for a spare shard until it has received slots.

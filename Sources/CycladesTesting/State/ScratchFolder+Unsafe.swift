@@ -1,3 +1,4 @@
+import CycladesReplication
 import Dispatch
 import Glibc
 import Synchronization
@@ -30,7 +31,7 @@ package enum ScratchFolder {
       "\(parent)/cyclades-check-\(getpid())-\(String(UInt64.random(in: 0...(.max)), radix: 36))"
     open.withLock { _ = $0.paths.insert(path) }
     defer {
-      FolderRemoval.remove(path)
+      try? Files.removeTree(path)
       open.withLock { _ = $0.paths.remove(path) }
     }
     return try body(path)
@@ -44,7 +45,7 @@ package enum ScratchFolder {
     }
     // A node that is starting would create its folder again.
     if !paths.isEmpty { usleep(100_000) }
-    for path in paths { FolderRemoval.remove(path) }
+    for path in paths { try? Files.removeTree(path) }
   }
 
   /// Blocks for good once the folders are abandoned. Call it before creating one.

@@ -107,25 +107,20 @@ extension JobSummary {
       ("outputBytes", outputBytes),
       ("spilledBytes", spilledBytes),
     ]
-    let counts = counters.sorted { $0.key < $1.key }.map { "\(quoted($0.key)):\($0.value)" }
-    var members = ["\"job\":\(quoted(job))", "\"output\":\(quoted(output))"]
-    members += figures.map { "\"\($0)\":\($1)" }
-    members.append("\"counters\":{\(counts.joined(separator: ","))}")
-    members.append("\"seconds\":\(decimal(duration / .seconds(1), places: 6))")
-    return "{" + members.joined(separator: ",") + "}"
-  }
-
-  private func quoted(_ text: String) -> String {
-    var quoted = "\""
-    for scalar in text.unicodeScalars {
-      switch scalar {
-      case "\"", "\\": quoted += "\\\(scalar)"
-      case _ where scalar.value < 0x20:
-        let digits = String(scalar.value, radix: 16)
-        quoted += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-      default: quoted.unicodeScalars.append(scalar)
-      }
+    var text = JSONText()
+    text.append("{")
+    text.add("job", job)
+    text.add("output", output)
+    for (name, figure) in figures { text.add(name, figure) }
+    text.beginField("counters")
+    text.append("{")
+    for (name, count) in counters.sorted(by: { $0.key < $1.key }) {
+      text.beginField(name)
+      text.append("\(count)")
     }
-    return quoted + "\""
+    text.append("}")
+    text.beginField("seconds")
+    text.append(decimal(duration / .seconds(1), places: 6) + "}")
+    return String(decoding: text.bytes, as: UTF8.self)
   }
 }

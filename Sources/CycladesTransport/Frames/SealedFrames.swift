@@ -44,6 +44,7 @@ extension FrameHandler where Self: ~Copyable {
 /// let listener = try reactor.listen(
 ///   on: address, mode: .frames(maximumSize: 1 << 20), endpoint: endpoint)
 /// ```
+@_documentation(visibility: internal)
 public struct SealedFrames<Handler: FrameHandler & ~Copyable>: ConnectionHandler, ~Copyable {
   @usableFromInline var handler: Handler
   @usableFromInline var faults: FrameFaults?

@@ -23,13 +23,9 @@ final class MapTracker {
   private var standIns = StandIns()
   private var isUpdating = false
   private var broadcast: (epoch: UInt64, at: Instant)?
-  /// Since when all nodes have been connected, while the cluster has no ID.
-  private var completeSince: Instant?
+  private var originDelay = OriginDelay()
 
   private static let broadcastInterval = Duration.seconds(1)
-  /// How long all nodes must be connected before they agree on the cluster ID. By then all groups
-  /// have started.
-  private static let foundingTime = Duration.seconds(3)
 
   init(
     _ client: GroupClient, address: String, _ registration: Registration, evictionGrace: Duration?,
@@ -143,15 +139,10 @@ final class MapTracker {
   /// On the map's leader: the command that gives the cluster its ID, when that is due. The ID keeps
   /// a founder that lost its folder from founding its shards again.
   private func proposedOrigin() -> ShardMap.Command? {
-    guard map.origin == nil, host.status(of: client.settings.mapGroup).role == .leader,
-      host.canAgreeOnOrigin(with: map.nodes.map { NodeID($0.id) })
-    else {
-      completeSince = nil
-      return nil
-    }
-    let since = completeSince ?? host.reactor.now
-    completeSince = since
-    if host.reactor.now - since < Self.foundingTime { return nil }
+    let isReady =
+      map.origin == nil && host.status(of: client.settings.mapGroup).role == .leader
+      && host.canAgreeOnOrigin(with: map.nodes.map { NodeID($0.id) })
+    guard originDelay.hasPassed(isReady: isReady, now: host.reactor.now) else { return nil }
     return .origin(host.origin ?? max(2, host.reactor.random()))
   }
 }

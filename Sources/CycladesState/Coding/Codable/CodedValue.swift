@@ -126,24 +126,7 @@ struct CodedValue: Equatable {
   // MARK: Parsing
 
   private static func skipValue(in rest: inout ArraySlice<UInt8>) {
-    let tag = Format.Tag(rawValue: takeByte(from: &rest))!
-    switch tag {
-    case .null, .false, .true: break
-    case .unsigned, .negative: _ = takeVarint(from: &rest)
-    case .wideUnsigned, .wideNegative: for _ in 0..<2 { _ = takeVarint(from: &rest) }
-    case .double: rest = rest[rest.startIndex + 8..<rest.endIndex]
-    case .string, .bytes: _ = takeCounted(from: &rest)
-    case .list, .record:
-      for _ in 0..<takeVarint(from: &rest) {
-        if tag == .record { _ = takeCounted(from: &rest) }
-        skipValue(in: &rest)
-      }
-    }
-  }
-
-  private static func takeByte(from rest: inout ArraySlice<UInt8>) -> UInt8 {
-    defer { rest = rest[rest.startIndex + 1..<rest.endIndex] }
-    return rest[rest.startIndex]
+    take(from: &rest) { $0.skipValue(at: &$1) }
   }
 
   private static func takeCounted(from rest: inout ArraySlice<UInt8>) -> ArraySlice<UInt8> {
@@ -153,7 +136,16 @@ struct CodedValue: Equatable {
   }
 
   private static func takeVarint(from rest: inout ArraySlice<UInt8>) -> UInt64 {
-    let byte = takeByte(from: &rest)
-    return byte < 0x80 ? UInt64(byte) : UInt64(byte & 0x7F) | takeVarint(from: &rest) << 7
+    UInt64(truncatingIfNeeded: take(from: &rest) { $0.varint(at: &$1) })
+  }
+
+  private static func take<Value>(
+    from rest: inout ArraySlice<UInt8>, _ read: (RawSpan, inout Int) -> Value
+  ) -> Value {
+    var offset = 0
+    let all = rest
+    let value = read(RawSpan(_elements: all.span), &offset)
+    rest = all[all.startIndex + offset..<all.endIndex]
+    return value
   }
 }

@@ -194,12 +194,7 @@ struct TreeEncoder: PooledCoder, ~Copyable {
       throw error(at: node, Format.tooLarge)
     }
     if let type = collectionTypes[Value.self], nodes[node].kind == .empty {
-      if case .large(let countMin) = referenceScope.value,
-        let large = value as? any SeparableCollection,
-        large.count >= countMin, large.isSeparable
-      {
-        return set(node, to: DeferredReference(collection: large))
-      }
+      if let large = referred(value) { return set(node, to: DeferredReference(collection: large)) }
       if let collection = type.deferring(value) { return set(node, to: collection) }
     }
     calls.append(node)
@@ -210,6 +205,18 @@ struct TreeEncoder: PooledCoder, ~Copyable {
       throw error(at: node, context.debugDescription)
     } catch let other where !(other is StateCodingError) {
       throw error(at: node, "\(other)")
+    }
+  }
+
+  /// The standard collection, if a reference is to stand for it.
+  private func referred(_ value: some Any) -> (any SeparableCollection)? {
+    switch referenceScope.value {
+    case .none, .durable: nil
+    case .large(let countMin):
+      (value as? any SeparableCollection).flatMap {
+        $0.count >= countMin && $0.isSeparable ? $0 : nil
+      }
+    case .all: (value as? any SeparableCollection).flatMap { $0.count > 1 ? $0 : nil }
     }
   }
 

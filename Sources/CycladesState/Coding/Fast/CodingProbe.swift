@@ -4,6 +4,7 @@
 /// A macro cannot see that, but overload resolution can. The generated methods are disfavored, so a
 /// call with a probe selects the extension's method if there is one, and otherwise an overload for
 /// probes, whose result has another type.
+@_documentation(visibility: internal)
 public protocol CodingProbe: Encoder, Decoder {}
 
 extension FastField {

@@ -64,6 +64,8 @@ extension CollectionReference {
   case durable
   /// Also each `SeparableCollection` of this size. Such bytes are never stored.
   case large(countMin: UInt8)
+  /// Every collection of several elements, with an ordinal for each occurrence. Never stored either.
+  case all
 }
 
 /// Supplies the collections that a decoder finds references to.

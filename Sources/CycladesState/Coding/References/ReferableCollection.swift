@@ -41,8 +41,9 @@ struct DeferredReference: EncodableCollection {
   func write(at node: Int, of coder: Immortal<TreeEncoder>, to output: inout FastEncoder) {
     let table = output.references ?? ReferenceTable([])
     output.references = table
-    CollectionReference(ordinal: table.ordinal(of: collection), shape: type(of: collection).shape)
-      .write(to: &output)
+    let ordinal =
+      output.referenceScope == .all ? table.add(collection) : table.ordinal(of: collection)
+    CollectionReference(ordinal: ordinal, shape: type(of: collection).shape).write(to: &output)
   }
 }
 
@@ -63,7 +64,10 @@ struct DeferredReference: EncodableCollection {
     let identity = collection.identity
     let known =
       ordinals[identity] ?? collections[indexedCount...].firstIndex { $0.identity == identity }
-    if let known { return known }
+    return known ?? add(collection)
+  }
+
+  func add(_ collection: any ReferableCollection) -> Int {
     collections.append(collection)
     return collections.count - 1
   }

@@ -64,14 +64,7 @@ extension Shard {
 
   mutating func pop(_ call: borrowing Invocation, _ end: ListEnd, _ reply: inout Reply) {
     guard call.count <= 2 else { return reply.appendWrongArity(call.command) }
-    var count: Int64?
-    if call.count == 2 {
-      guard
-        let value = call.integer(
-          at: 1, in: 0...Int64.max, or: "ERR value is out of range, must be positive", &reply)
-      else { return }
-      count = value
-    }
+    guard let count = call.popCount(&reply) else { return }
     guard admits(call[0], .list, &reply) else { return }
     let length = self.count(of: call[0])
     guard length > 0 else {
@@ -407,5 +400,14 @@ extension Invocation {
       return false
     }
     return true
+  }
+}
+
+extension Invocation {
+  /// The count that may follow the key of LPOP, RPOP and SPOP; `.none` after an error reply.
+  func popCount(_ reply: inout Reply) -> Int64?? {
+    guard count == 2 else { return .some(nil) }
+    let error: StaticString = "ERR value is out of range, must be positive"
+    return integer(at: 1, in: 0...Int64.max, or: error, &reply).map { .some($0) }
   }
 }

@@ -105,14 +105,7 @@ extension Shard {
 
   mutating func setPop(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard call.count <= 2 else { return reply.appendSyntaxError() }
-    var count: Int64?
-    if call.count == 2 {
-      guard
-        let value = call.integer(
-          at: 1, in: 0...Int64.max, or: "ERR value is out of range, must be positive", &reply)
-      else { return }
-      count = value
-    }
+    guard let count = call.popCount(&reply) else { return }
     guard admits(call[0], .set, &reply) else { return }
     var random = makeRandom(for: call)
     let size = self.count(of: call[0])

@@ -158,3 +158,12 @@ extension ByteReader {
     return string
   }
 }
+
+extension JSONText {
+  mutating func append(_ value: EncodedValue) { value.write(to: &self) }
+
+  mutating func add(_ name: String, _ value: EncodedValue) {
+    beginField(name)
+    append(value)
+  }
+}

@@ -3,7 +3,6 @@ struct JSONText {
   var bytes: [UInt8] = []
 
   mutating func append(_ text: String) { bytes += text.utf8 }
-  mutating func append(_ value: EncodedValue) { value.write(to: &self) }
 
   mutating func append(quoting string: String) {
     append("\"")
@@ -36,10 +35,5 @@ struct JSONText {
   mutating func add(_ name: String, _ number: Int) {
     beginField(name)
     append(String(number))
-  }
-
-  mutating func add(_ name: String, _ value: EncodedValue) {
-    beginField(name)
-    append(value)
   }
 }
