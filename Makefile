@@ -88,7 +88,7 @@ list = echo '$(1)'; for name in $(2); do \
 help:
 	@$(call list,Use,tour demo build parquet install package docs clean)
 	@$(call list,Test,test check simulate fuzz nightly)
-	@$(call list,Measure,bench profile)
+	@$(call list,Measure,bench profile figures)
 	@$(call list,Contribute,format lint lint-scripts api-check release)
 
 .PHONY: check
@@ -642,15 +642,15 @@ built-nio: setup
 	$(NIO_BUILD) -c release -debug-info-format none
 	install -D .build/nio/release/transport-nio "$$($(SWIFT) build -c release --show-bin-path)/transport-nio"
 
-# The programs of each part of `make bench`. With ARGS="--only PART", only those are built.
-PARTS := latency:store-latency ring:bench-ring transport:bench-transport paxos:paxos-raw paxos:paxos-replica \
-  ladder:ladder propose:ladder actors:ladder state:large-state backup:actor-backup cold:cold-actors queries:cold-actors \
-  client:store-client typed:table-jobs
-WANTED := $(if $(filter --only%,$(ARGS)),$(filter $(addsuffix :%,$(subst =, ,$(ARGS))),$(PARTS)),$(PARTS))
-PROGRAMS := $(sort $(foreach part,$(WANTED),$(lastword $(subst :, ,$(part)))))
+PROGRAMS := actor-backup bench-ring bench-transport cold-actors ladder large-state paxos-raw paxos-replica store-client \
+  store-latency table-jobs
 
-.PHONY: built-benchmarks
-built-benchmarks: setup $(if $(filter ladder table-jobs,$(PROGRAMS)),built-macro)
+# `make bench` builds the programs of each part when it gets there, with PROGRAMS=NAMES.
+.PHONY: built-programs built-benchmarks
+built-programs: setup
+	@$(call optimised,benchmarks,$(PROGRAMS))
+
+built-benchmarks: built-macro
 	@$(call optimised,benchmarks macro,$(PROGRAMS))
 
 .PHONY: built-allocations
@@ -673,10 +673,15 @@ ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping 
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks $(if $(filter bench-transport,$(PROGRAMS)),built-nio) bench-tools ## Measure beside peers; or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, network, paxos, propose, ring, transport, mapreduce, tables or swift-jobs.
-	@.ci/setup etcd postgresql duckdb "$(TOOLS)/bench"
-	@$(BENCH) $(ARGS)
+bench: build ## Measure beside peers; ARGS=quick stops after one screen. Or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, network, paxos, propose, ring, transport, mapreduce, tables or swift-jobs.
+	@.ci/setup plots "$(TOOLS)/plots"
+	@.ci/setup valkey "$(TOOLS)/valkey" || echo 'warning: comparing with redis-server instead' >&2
+	@exec env $(BENCH) --prepare $(ARGS)
 endif
+
+.PHONY: figures
+figures: ## Write the figures of a whole `make bench` into the manual; ARGS=.build/bench/results.json.
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/manual.py $(ARGS)
 
 RUNGS := language-% core-% replica% sharded-% actor-% hot-% cart-%
 

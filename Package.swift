@@ -449,7 +449,7 @@ if extras.contains("examples") {
 // Benchmarks/Package.swift has the one that needs SwiftNIO.
 if extras.contains("benchmarks") {
   let core: [Target.Dependency] = ["CycladesReplication", "CycladesTransport"]
-  // The declaration needs the macro's plugin, and so swift-syntax. The ladder can do without it.
+  // The declaration needs the macro's plugin, and so swift-syntax. The programs can do without it.
   let macro: [SwiftSetting] = extras.contains("macro") ? [.define("Macros")] : []
   package.targets += [
     module("Benchmarks/CRivals"),
@@ -478,7 +478,7 @@ if extras.contains("benchmarks") {
       core + ["CountAllocations", "CycladesPaxos", "CycladesStore", logging]),
     program("Benchmarks/store-client", ["CycladesClient"]),
     program("Benchmarks/store-latency"),
-    program("Benchmarks/table-jobs", ["CycladesMapReduce", "FastCodableMacro"]),
+    program("Benchmarks/table-jobs", ["CycladesMapReduce", "FastCodableMacro"], macro),
     program("Benchmarks/transport-cyclades", ["CountAllocations", "CycladesTransport", logging]),
     program("Benchmarks/transport-load", ["CCycladesXXHash"]),
     program("Benchmarks/transport-raw", ["CCycladesLiburing"]),

@@ -55,7 +55,10 @@ func measure(_ row: Row, _ options: Options, halfRate: Int) throws -> [String: C
   var counts: [String: [Server.Counts]] = [:]
   for _ in 0..<(row.isOnce ? 1 : options.rounds) {
     for column in columns {
-      guard let command = row.command(column) else { continue }
+      // SwiftNIO's server has a build of its own, which `make bench ARGS=quick` leaves out.
+      guard let command = row.command(column),
+        FileManager.default.isExecutableFile(atPath: command.url.path)
+      else { continue }
       let server = try Server(command)
       let load = row.load(windowMilliseconds: options.milliseconds, rate: halfRate)
       sights[column.title, default: []].append(try Sight(of: server, load))

@@ -6,8 +6,8 @@ import time
 from pathlib import Path
 
 from dialogue import Dialogue
-from figures import SECONDS, Figure, Target
-from rounds import Setup, cpu_seconds, settle, summary
+from figures import SECONDS, Figure, Target, summary
+from rounds import Setup, cpu_seconds, settle
 from servers import free_ports
 
 SMALL, LARGE = 100_000, 1_000_000

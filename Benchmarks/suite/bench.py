@@ -6,64 +6,28 @@ import os
 import platform
 import re
 import subprocess
+import sys
 import tempfile
 import time
-from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
-import backup_part
 import cold_part
-import ladder_part
-import library_parts
-import queries_part
+import headline
 import report
 import scaling_part
-import store_parts
-import swift_jobs_part
-import swift_parts
+import steps
 import tables
-import tables_part
 from command import positive, run_main
-from figures import RATIO, Figure, Run, distinct, read_run
+from figures import RATIO, Run, distinct, read_run
 from loads import LOADS
+from progress import Progress
 from rounds import Setup
 from rungs import CALLERS, KEYS, RUNGS
-from servers import note
+from servers import Failure, note
 from stores import Peer
 
-PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
-    "store": (
-        store_parts.throughput,
-        "Durable servers in alternating turns; 50 clients and 64-byte values unless said.",
-    ),
-    "scaling": (
-        scaling_part.measure,
-        "A projection: with a machine for each node, the busiest node's CPU time limits a cluster.",
-    ),
-    "latency": (store_parts.latency, "A fixed offered load on 50 connections, timed from when each command was due."),
-    "memory": (store_parts.memory, "Growth of a new process' resident memory, for a million items."),
-    "restart": (store_parts.restart, "From starting a killed server to its first read, with a warm page cache."),
-    "ring": (library_parts.ring, "Lookups of hashed keys, with 256 virtual nodes each."),
-    "transport": (library_parts.transport, "Echo servers, with one message in flight on each connection."),
-    "paxos": (library_parts.paxos, "Three durable replicas without the store; 64 clients, 64-byte values."),
-    "ladder": (ladder_part.measure, "One update at each layer, on three durable nodes; CPU time includes the callers."),
-    "state": (swift_parts.large_states, "Three replicas of 200-byte Codable records take a snapshot each, under writes."),
-    "backup": (backup_part.measure, "Three nodes with 32 shards of actors are backed up, under writes from 16 tasks."),
-    "cold": (cold_part.measure, "Actors of 1 KB on three nodes with a `memoryBytesMax` of 256 MiB; Zipf writes by 48 callers."),
-    "queries": (queries_part.measure, "Indexes, the archive and watches on three nodes with 32 shards; CPU time includes the callers."),
-    "client": (library_parts.client, "800 commands in flight to one node: 800 tasks, or 50 pipelines of 16."),
-    "mapreduce": (
-        library_parts.mapreduce,
-        "Two threads each, on 370 MB of English and TPC-H's lineitem; equal outputs.",
-    ),
-    "tables": (tables_part.measure, "Sixteen jobs on 3 million rows, from file to file with two threads; equal results."),
-    "typed": (swift_jobs_part.measure, "Jobs in Swift beside the built-in ones, DuckDB and Polars, with two threads."),
-}
-JUDGED = (store_parts, scaling_part, swift_parts, swift_jobs_part, ladder_part, tables_part, backup_part, cold_part, queries_part)
-# Earlier names of parts.
-ALIASES = {"propose": "ladder", "actors": "ladder", "parquet": "tables"}
-# The parts that print a table for the manual.
-MARKDOWN = {part.PART: part.markdown for part in (ladder_part, tables_part, swift_jobs_part)}
+PARTS = [headline.PART, *steps.PARTS]
 
 
 def matching_rungs(pattern: str) -> list[str]:
@@ -74,12 +38,13 @@ def matching_rungs(pattern: str) -> list[str]:
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make bench ARGS=...", description=__doc__)
+    parser.add_argument("quick", nargs="?", choices=["quick"], help="stop after the headline")
     parser.add_argument(
         "--only",
         nargs="+",
-        type=lambda name: ALIASES.get(name, name),
+        type=lambda name: steps.ALIASES.get(name, name),
         choices=PARTS,
-        default=list(PARTS),
+        default=PARTS,
         metavar="PART",
         help="some of: %(choices)s",
     )
@@ -116,6 +81,12 @@ def parse_arguments() -> argparse.Namespace:
         help="the folder for the results; the servers use its disk (%(default)s)",
     )
     parser.add_argument("--machine", default="unnamed", metavar="NAME", help="names this machine in the results")
+    parser.add_argument(
+        "--resume",
+        action=argparse.BooleanOptionalAction,
+        help="keep the results in the output folder, and measure what they lack; by default after an interrupted run",
+    )
+    parser.add_argument("--prepare", action="store_true", help="build and install what each part needs")
     parser.add_argument("--json", action="store_true", help="print JSON instead of tables")
     parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
     parser.add_argument("--ladder", type=Path, default=".build/release/ladder", help="(%(default)s)")
@@ -123,82 +94,108 @@ def parse_arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def context(setup: Setup, machine: str) -> dict[str, str]:
+def context(options: argparse.Namespace) -> dict[str, str]:
     models = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text()) or [platform.machine()]
     commit = subprocess.getoutput("git describe --always --dirty 2>/dev/null")
+    try:
+        peer = Peer(options.peer).name
+    except (OSError, subprocess.SubprocessError):
+        peer = "not installed"
     return {
         "date": time.strftime("%Y-%m-%d %H:%M"),
         "commit": commit or "unknown",
-        "machine": machine,
+        "machine": options.machine,
         "processor": f"{len(os.sched_getaffinity(0))} × {models[0]}",
-        "peer": Peer(setup.peer).name,
-        "turns": f"{setup.rounds} × {setup.turn_seconds} s",
+        "peer": peer,
+        "turns": f"{options.pairs} × {options.seconds} s",
+        "ladder": f"{options.callers} callers, {options.keys} keys",
     }
 
 
-def measure(options: argparse.Namespace) -> Run:
-    # Not in /tmp, which may be memory, where a sync costs nothing.
-    with tempfile.TemporaryDirectory(prefix="data-", dir=options.output.resolve()) as scratch:
-        setup = Setup(
-            options.cyclades.resolve(),
-            Path(".build/release").resolve(),
-            Path(".build/tools"),
-            options.peer,
-            Path(scratch),
-            options.pairs,
-            options.seconds,
-            distinct(options.loads),
-            options.restart_keys,
-            options.commands,
-            options.baseline_client,
-            options.baseline,
-            options.ladder.resolve(),
-            {name: RUNGS[name].resized(options.keys, options.callers) for names in options.rungs for name in names},
-            distinct(options.scenarios),
-            sorted(options.cold_actors),
-        )
-        run, started, parts = Run(context(setup, options.machine), [], []), time.monotonic(), distinct(options.only)
-        if ladder_part.PART in parts:
-            run.context["ladder"] = f"{options.callers} callers, {options.keys} keys"
-        for index, part in enumerate(parts, 1):
-            note(f"[{index}/{len(parts)}] {part}, at {time.monotonic() - started:.0f} s")
-            # What the build or the last part wrote would go to the disk during this one.
-            os.sync()
-            run.figures += PARTS[part][0](setup)
-            run.targets = [one for part in JUDGED for one in part.targets(run.figures)]
-            # After each part, so that an interrupted run keeps what it measured.
-            (options.output / "results.json").write_text(run.json())
-        note(f"measured in {time.monotonic() - started:.0f} s")
-        return run
+def setup_of(options: argparse.Namespace, scratch: Path) -> Setup:
+    return Setup(
+        options.cyclades.resolve(),
+        Path(".build/release").resolve(),
+        Path(".build/tools"),
+        options.peer,
+        scratch,
+        options.pairs,
+        options.seconds,
+        distinct(options.loads),
+        options.restart_keys,
+        options.commands,
+        options.baseline_client,
+        options.baseline,
+        options.ladder.resolve(),
+        {name: RUNGS[name].resized(options.keys, options.callers) for names in options.rungs for name in names},
+        distinct(options.scenarios),
+        sorted(options.cold_actors),
+    )
+
+
+def begin(options: argparse.Namespace) -> Run:
+    """A new run, or the one that is resumed."""
+    names = steps.chosen([headline.PART] if options.quick else options.only)
+    new, path = Run(context(options), [], [], pending=names), options.output / "results.json"
+    if options.resume is False or not path.exists():
+        return new
+    try:
+        old = read_run(path)
+    except Failure:
+        if options.resume:
+            raise
+        return new
+    differing = [key for key, value in new.context.items() if key != "date" and old.context.get(key) != value]
+    if options.resume and differing:
+        key = differing[0]
+        raise Failure(f"cannot resume {path}: its {key} is '{old.context.get(key)}', and now '{new.context[key]}'")
+    was_same_command = old.pending and set(names) == {*old.measured, *old.pending, *old.remarks}
+    if not options.resume and (differing or not was_same_command):
+        return new
+    old.pending = [name for name in names if name not in old.measured]
+    old.targets = steps.targets(old.figures)
+    note(f"resuming the run of {old.context['date']}, which has measured {len(old.measured)} steps; --no-resume starts again")
+    return old
+
+
+def write(path: Path, text: str) -> None:
+    """Never leaves half a file."""
+    partial_path = path.with_name(path.name + ".partial")
+    partial_path.write_text(text, encoding="utf-8")
+    partial_path.replace(path)
+
+
+def save(run: Run, old: Run | None, folder: Path) -> None:
+    write(folder / "results.json", run.json())
+    write(folder / "report.html", report.page(run, old, {name: part.method for name, part in steps.PARTS.items()}))
+    if ratios := tables.by_metric(run, "store").get(RATIO):
+        write(folder / "store.svg", report.plot(ratios, f"Throughput relative to one durable {run.context['peer']}"))
+    for part in steps.MARKDOWN.keys() & run.measured:
+        write(folder / f"{part}.md", steps.MARKDOWN[part](run.figures))
 
 
 def main() -> None:
     options = parse_arguments()
     old = read_run(options.compare.expanduser()) if options.compare else None
     options.output.mkdir(parents=True, exist_ok=True)
-    run = measure(options)
-    methods = {part: method for part, (_, method) in PARTS.items()}
-    (options.output / "report.html").write_text(report.page(run, old, methods), encoding="utf-8")
-    if ratios := tables.by_metric(run, "store").get(RATIO):
-        title = f"Throughput relative to one durable {run.context['peer']}"
-        (options.output / "store.svg").write_text(report.plot(ratios, title), encoding="utf-8")
-    for part in MARKDOWN.keys() & options.only:
-        (options.output / f"{part}.md").write_text(MARKDOWN[part](run.figures), encoding="utf-8")
+    run, started, screen = begin(options), time.monotonic(), sys.stderr if options.json else sys.stdout
+    log = options.output / "build.log" if options.prepare else None
+    if log:
+        log.write_text("")
+    # Not in /tmp, which may be memory, where a sync costs nothing.
+    with tempfile.TemporaryDirectory(prefix="data-", dir=options.output.resolve()) as scratch:
+        setup = setup_of(options, Path(scratch))
+        progress = Progress(run, steps.STEPS, setup, log, screen, partial(save, run, old, options.output))
+        progress.finish()
     if options.json:
         print(run.json())
-    else:
-        for part in distinct(options.only):
-            print(f"== {part}: {methods[part]}\n")
-            if part in MARKDOWN:
-                print(MARKDOWN[part](run.figures))
-                continue
-            for figures in tables.by_metric(run, part).values():
-                print(tables.text(tables.of_figures(figures)))
-        if run.targets:
-            print(tables.text(tables.of_targets(run)))
+    elif run.targets:
+        print(tables.text(tables.of_targets(run)))
     if old:
-        (note if options.json else print)(tables.text(tables.of_changes(old, run)))
-    note(f"wrote {options.output / 'results.json'} and {options.output / 'report.html'}")
+        print(tables.text(tables.of_changes(old, run)), file=screen)
+    note(f"wrote {options.output / 'results.json'} and {options.output / 'report.html'} in {time.monotonic() - started:.0f} s")
+    if progress.failed:
+        raise Failure(f"these steps failed: {', '.join(progress.failed)}")
 
 
 if __name__ == "__main__":

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from cold_peer import Cost, ReplicatedPostgreSQL, written_bytes
 from dialogue import Dialogue
-from figures import CPU, PERCENTILES, RATE, Figure, Target
-from rounds import Setup, cpu_seconds, settle, summary
+from figures import CPU, PERCENTILES, RATE, Figure, Target, summary
+from rounds import Setup, cpu_seconds, settle
 from rungs import FEW_CALLERS
 from servers import Failure, free_ports, note
 

@@ -2,8 +2,9 @@
 
 import json
 import math
-from collections.abc import Iterable
-from dataclasses import asdict, dataclass
+import statistics
+from collections.abc import Iterable, Sequence
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from servers import Failure
@@ -19,6 +20,7 @@ CPU = "CPU µs per operation"
 GENERATOR_BOUND = 0.9
 SECONDS = "seconds"
 BYTES = "bytes per item"
+CPU_SECONDS = "CPU seconds"
 PERCENTILES = ("p50 µs", "p99 µs", "p99.9 µs")
 
 
@@ -36,6 +38,8 @@ class Figure:
     high: float | None = None
     # The share of a core that the load generator took; for a ratio, the higher of its two.
     generator_load: float | None = None
+    # The value of each round, by which two figures of a part are paired.
+    turns: Sequence[float] = ()
 
     @property
     def is_generator_bound(self) -> bool:
@@ -44,6 +48,18 @@ class Figure:
     @property
     def name(self) -> str:
         return " / ".join(filter(None, (self.part, self.workload, self.system, self.process, self.metric)))
+
+
+def summary(part: str, workload: str, system: str, metric: str, values: Sequence[float], process: str = "") -> Figure:
+    middle = statistics.median(values)
+    return Figure(part, workload, system, metric, middle, process, min(values), max(values), turns=list(values))
+
+
+def speedup(ours: Figure, peer: Figure) -> Figure:
+    """How many times as fast as the peer, from the pairs of turns."""
+    above, below = (ours, peer) if ours.metric in HIGHER_IS_BETTER else (peer, ours)
+    ratios = [a / b for a, b in zip(above.turns, below.turns, strict=True)]
+    return summary(ours.part, ours.workload, peer.system, RATIO, ratios)
 
 
 @dataclass(frozen=True)
@@ -64,6 +80,12 @@ class Run:
     figures: list[Figure]
     targets: list[Target]
 
+    # By step: why it has no figures, or what makes them doubtful.
+    remarks: dict[str, str] = field(default_factory=dict)
+    measured: list[str] = field(default_factory=list)
+    # The steps that an interrupted run has left.
+    pending: list[str] = field(default_factory=list)
+
     def json(self) -> str:
         targets = [asdict(target) | {"is_met": target.is_met} for target in self.targets]
         return json.dumps({"format": FORMAT} | asdict(self) | {"targets": targets}, indent=1)
@@ -76,8 +98,12 @@ def read_run(path: Path) -> Run:
         if stored["format"] != FORMAT:
             raise Failure(f"{path} has format {stored['format']!r}, and this version reads format {FORMAT}")
         run = Run(dict(stored["context"]), [Figure(**figure) for figure in stored["figures"]], [])
+        run.remarks = dict(stored.get("remarks", {}))
+        run.measured = list(stored.get("measured", []))
+        run.pending = list(stored.get("pending", []))
         for figure in run.figures:
-            if not figure.name or not all(map(math.isfinite, (figure.value, figure.low or 0, figure.high or 0))):
+            numbers = (figure.value, figure.low or 0, figure.high or 0, *figure.turns)
+            if not figure.name or not all(map(math.isfinite, numbers)):
                 raise Failure(f"{path}: '{figure.name}' is not a finite number")
     except OSError as error:
         raise Failure(f"cannot read {path}: {error.strerror}") from error

@@ -4,10 +4,10 @@ import contextlib
 import os
 
 import tables
-from figures import CPU, RATE, Figure, Target, number
+from figures import CPU, RATE, Figure, Target, number, summary
 from ladder_nodes import Nodes
 from ladder_peers import Database, PostgreSQL, Valkey
-from rounds import Setup, output_of, settle, summary
+from rounds import Setup, output_of, settle
 from rungs import KEYS, MILLION, POSTGRESQL, RUNGS, VALKEY, Rung, Turn
 from servers import Failure, note
 

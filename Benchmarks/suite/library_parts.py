@@ -1,18 +1,24 @@
-"""The libraries beside their peers: ring, transport, Paxos, the Swift client and MapReduce."""
+"""The libraries beside their peers: ring, transport, Paxos, failover, the Swift client and MapReduce."""
 
 import contextlib
 import json
 import subprocess
 import sys
 import tempfile
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
 import bench_paxos
 import servers
-from figures import CPU, RATE, SECONDS, Figure
+from figures import CPU, CPU_SECONDS, RATE, SECONDS, Figure, summary
 from rounds import Contender, Setup, compare, output_of
 from stores import ONE_NODE, Cluster, running
+
+LOOKUP, STALL = "ns per lookup", "ms without an acknowledged write"
+# The rows of bench-transport.
+ECHOES = {"64 B x 50": "64 B, 50 connections", "64 KiB x 16": "64 KiB, 16 connections"}
+PAXOS_LOADS = {"set": "writes", "get": "linearizable reads"}
 
 
 def ring(setup: Setup) -> list[Figure]:
@@ -23,14 +29,15 @@ def ring(setup: Setup) -> list[Figure]:
         "single": "Cyclades",
         "batch": "Cyclades, batched",
     }
+    rounds = [json.loads(output_of(setup.programs / "bench-ring", "--json", "--rounds", 1)) for _ in range(setup.rounds)]
     return [
-        Figure("ring", f"{row['nodes']:,} nodes", name, "ns per lookup", row["lookup_ns"][key])
-        for row in json.loads(output_of(setup.programs / "bench-ring", "--json", "--rounds", 2))
+        summary("ring", f"{turns[0]['nodes']:,} nodes", name, LOOKUP, [turn["lookup_ns"][key] for turn in turns])
+        for turns in zip(*rounds, strict=True)
         for key, name in names.items()
     ]
 
 
-def transport(setup: Setup) -> list[Figure]:
+def transport(setup: Setup, rows: Sequence[str] = tuple(ECHOES)) -> list[Figure]:
     names = {
         "raw C": "liburing in C",
         "NIO": "SwiftNIO",
@@ -40,13 +47,15 @@ def transport(setup: Setup) -> list[Figure]:
     }
     figures = []
     # The servers start to count after 0.2 s of load.
-    seconds = max(0.3, setup.turn_seconds / 2)
-    for row, title in (("64 B x 50", "64 B, 50 connections"), ("64 KiB x 16", "64 KiB, 16 connections")):
-        options = ["--json", "--rounds", 3, "--seconds", seconds, "--only", row]
-        cells = {cell["server"]: cell for cell in json.loads(output_of(setup.programs / "bench-transport", *options))}
+    seconds = max(0.3, setup.turn_seconds)
+    for row in rows:
+        command = [setup.programs / "bench-transport", "--json", "--rounds", 1, "--seconds", seconds, "--only", row]
+        rounds = [{cell["server"]: cell for cell in json.loads(output_of(*command))} for _ in range(setup.rounds)]
         for key, name in names.items():
-            figures.append(Figure("transport", title, name, RATE, 1000 * cells[key]["messages_per_ms"]))
-            figures.append(Figure("transport", title, name, CPU, cells[key]["cpu_us"], "server"))
+            if cells := [turn[key] for turn in rounds if key in turn]:
+                rates = [1000 * cell["messages_per_ms"] for cell in cells]
+                figures.append(summary("transport", ECHOES[row], name, RATE, rates))
+                figures.append(summary("transport", ECHOES[row], name, CPU, [cell["cpu_us"] for cell in cells], "server"))
     return figures
 
 
@@ -54,7 +63,7 @@ def _redis_benchmark(port: int, command: str, clients: int, pipeline: int, count
     return float(servers.redis_benchmark(port, command, clients, pipeline, count)["rate"])
 
 
-def paxos(setup: Setup) -> list[Figure]:
+def paxos(setup: Setup, commands: Sequence[str] = tuple(PAXOS_LOADS)) -> list[Figure]:
     roles, clients = ("leader", "follower 1", "follower 2"), 64
     with contextlib.ExitStack() as cleanup:
         etcd = servers.EtcdThree(tempfile.mkdtemp(dir=setup.scratch))
@@ -70,13 +79,19 @@ def paxos(setup: Setup) -> list[Figure]:
             return float(servers.etcd_benchmark(etcd, command, clients, count)["rate"])
 
         figures = []
-        for command, title in (("set", "writes"), ("get", "linearizable reads")):
+        for command in commands:
             contenders = [
                 Contender("etcd", dict(zip(roles, members, strict=True)), partial(drive_etcd, command)),
                 Contender("Cyclades", own, partial(_redis_benchmark, replicas.port, command, clients, 1)),
             ]
-            figures += compare(setup, "paxos", title, contenders, clients)
+            figures += compare(setup, "paxos", PAXOS_LOADS[command], contenders, clients)
         return figures
+
+
+def failover(setup: Setup) -> list[Figure]:
+    script = Path(__file__).parent.parent / "bench-failover" / "bench_failover.py"
+    stalls = json.loads(output_of(sys.executable, script, setup.cyclades, "--json", "--rounds", setup.rounds, timeout=3600))
+    return [summary("failover", "SIGKILL of the leader", name, STALL, values) for name, values in stalls.items()]
 
 
 def client(setup: Setup) -> list[Figure]:
@@ -121,5 +136,5 @@ def mapreduce(setup: Setup) -> list[Figure]:
             "mapreduce", row["work"], "Cyclades" if row["row"].startswith("cyclades") else row["row"], metric, row[key]
         )
         for row in reversed(json.loads(run.stdout[run.stdout.index("[\n") :]))
-        for metric, key in ((SECONDS, "seconds"), ("CPU seconds", "processorSeconds"))
+        for metric, key in ((SECONDS, "seconds"), (CPU_SECONDS, "processorSeconds"))
     ]

@@ -4,8 +4,8 @@ import contextlib
 import time
 
 from cold_part import Cluster
-from figures import CPU, SECONDS, Figure, Target
-from rounds import Setup, summary
+from figures import CPU, SECONDS, Figure, Target, summary
+from rounds import Setup
 from servers import note
 
 PART = "queries"

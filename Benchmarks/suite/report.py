@@ -4,6 +4,7 @@ import base64
 import html
 import io
 
+import headline
 import matplotlib
 import tables
 from figures import HIGHER_IS_BETTER, RATIO, Figure, Run, distinct, number
@@ -85,11 +86,14 @@ def _table(table: tables.Table) -> str:
 
 def page(run: Run, old: Run | None, methods: dict[str, str]) -> str:
     """`methods` describes each part."""
-    parts = distinct(figure.part for figure in run.figures)
+    parts = distinct(figure.part for figure in run.figures if figure.part != headline.PART)
+    rows = headline.table(run.figures)
     blocks = [
         f"<!doctype html><html lang=en><meta charset=utf-8><title>Cyclades benchmarks</title><style>{STYLE}</style>",
         "<h1>Cyclades benchmarks</h1>",
         "<p>" + html.escape(" · ".join(f"{key}: {value}" for key, value in run.context.items())),
+        _table(rows) + f"<p>{html.escape(headline.METHOD)}" if len(rows) > 1 else "",
+        _table(tables.of_remarks(run)) if run.remarks else "",
         "<p>Bars are medians, and thin lines the range over the rounds. Bars of CPU time have a segment for each ",
         "process: the leader's is first, and the load generator's is pale.",
         "<nav>" + "".join(f"<a href='#{part}'>{part}</a>" for part in parts) + "</nav>",

@@ -8,9 +8,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from figures import CPU, RATE, RATIO, Figure
+from figures import CPU, RATE, RATIO, Figure, number, summary
 from rungs import Rung
-from servers import Failure
+from servers import Failure, note
 
 
 @dataclass(frozen=True)
@@ -88,10 +88,6 @@ def _turn(contender: Contender, count: int) -> tuple[float, dict[str, float]]:
     return rate, {role: (after - before[role]) / count * 1e6 for role, after in clocks().items()}
 
 
-def summary(part: str, workload: str, system: str, metric: str, values: Sequence[float], process: str = "") -> Figure:
-    return Figure(part, workload, system, metric, statistics.median(values), process, min(values), max(values))
-
-
 def compare(setup: Setup, part: str, workload: str, contenders: Sequence[Contender], in_flight: int) -> list[Figure]:
     """Rates, CPU times, and the ratios to the first contender within each round. All get the same work."""
     count = max(500, 20 * in_flight)
@@ -111,4 +107,5 @@ def compare(setup: Setup, part: str, workload: str, contenders: Sequence[Contend
             ratios = [ours[0] / theirs[0] for ours, theirs in zip(own, turns[contenders[0].name], strict=True)]
             load = max(busy[name], busy[contenders[0].name])
             figures.append(replace(summary(part, workload, name, RATIO, ratios), generator_load=load))
+    note(f"  {workload}: " + "; ".join(f"{one.system} {number(one.value)}/s" for one in figures if one.metric == RATE))
     return figures

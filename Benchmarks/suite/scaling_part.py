@@ -13,9 +13,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from figures import PROJECTED, Figure, Target
+from figures import PROJECTED, Figure, Target, summary
 from loads import KEY, LOADS, Load
-from rounds import Setup, children_cpu_seconds, cpu_seconds, output_of, settle, summary
+from rounds import Setup, children_cpu_seconds, cpu_seconds, output_of, settle
 from servers import Failure, free_ports, note
 from stores import Cluster, Peer, running
 

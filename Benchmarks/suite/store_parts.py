@@ -11,7 +11,7 @@ from functools import partial
 from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target
 from loads import GET, KEY, LOADS, MEMBER, SET, warm_up
 from rounds import Contender, Setup, compare, output_of, settle
-from servers import Failure, note
+from servers import Failure
 from stores import (
     ONE_NODE,
     SHAPES,
@@ -37,14 +37,13 @@ MEMORY_FILLERS = {
 }
 
 
-def throughput(setup: Setup) -> list[Figure]:
+def throughput(setup: Setup, shapes: Sequence[str] = tuple(SHAPES)) -> list[Figure]:
     figures = []
-    with running(setup.scratch, Peer(setup.peer), *(Cluster(setup.cyclades, shape) for shape in SHAPES)) as stores:
+    with running(setup.scratch, Peer(setup.peer), *(Cluster(setup.cyclades, shape) for shape in shapes)) as stores:
         for store in stores:
             warm_up(store)
         os.sync()
         for load in (LOADS[name] for name in setup.loads):
-            note(f"  {load.title}")
             contenders = []
             for store in stores:
                 if load.is_sharded or store.name != SHARDED:

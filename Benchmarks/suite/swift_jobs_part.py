@@ -16,13 +16,12 @@ from pathlib import Path
 
 import tables
 from command import positive, run_main
-from figures import RATIO, Figure, Run, Target, distinct
-from rounds import Setup, summary
+from figures import CPU_SECONDS, RATIO, Figure, Run, Target, distinct, summary
+from rounds import Setup
 from servers import Failure, note
 from swift_jobs import FORMATS, JOBS, ROWS, Workspace
 
 PART = "typed"
-CPU_SECONDS = "CPU seconds"
 SWIFT, BUILT_IN = "Swift", "built in"
 PEERS = {"DuckDB": "duckdb", "Polars": "polars"}
 
@@ -91,12 +90,12 @@ def targets(figures: list[Figure]) -> list[Target]:
 def markdown(figures: list[Figure]) -> str:
     own = [figure for figure in figures if (figure.part, figure.metric) == (PART, CPU_SECONDS)]
     seconds = {(figure.workload, figure.system): f"{figure.value:.2f}" for figure in own}
-    systems = [SWIFT, BUILT_IN, *PEERS]
-    rows = [[CPU_SECONDS, "Format", *systems], ["---"] * (2 + len(systems))]
+    systems, formats = [SWIFT, BUILT_IN, *PEERS], distinct(figure.workload.split()[1] for figure in own)
+    rows = [[CPU_SECONDS, "Format", *systems]]
     for workload in sorted(distinct(figure.workload for figure in own), key=lambda w: list(JOBS).index(w.split()[0])):
         job, kind = workload.split()
-        rows.append([f"`{job}` {JOBS[job].title}", kind, *(seconds.get((workload, system), "") for system in systems)])
-    return "".join(f"| {' | '.join(row)} |\n" for row in rows)
+        rows.append([f"`{job}` {JOBS[job].title}" if kind == formats[0] else "", kind, *(seconds.get((workload, system), "") for system in systems)])
+    return tables.markdown(rows)
 
 
 def main() -> None:

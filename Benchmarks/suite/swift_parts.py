@@ -6,8 +6,8 @@ import time
 from collections.abc import Iterator
 
 from dialogue import Dialogue
-from figures import RATE, RATIO, Figure, Target
-from rounds import Setup, cpu_seconds, settle, summary
+from figures import RATE, RATIO, Figure, Target, summary
+from rounds import Setup, cpu_seconds, settle
 from servers import Failure, free_ports
 
 TABLES = {"tree": "TreeDictionary", "dictionary": "Dictionary"}

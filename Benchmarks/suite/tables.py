@@ -29,6 +29,10 @@ def of_figures(figures: list[Figure]) -> Table:
     return table
 
 
+def of_remarks(run: Run) -> Table:
+    return [["step", "remark"], *([step, remark] for step, remark in run.remarks.items())]
+
+
 def of_targets(run: Run) -> Table:
     return [["target, against the peer", "measured", "bound", ""]] + [
         [t.name, f"{t.value:.2f}", f"{'≥' if t.is_minimum else '≤'} {t.bound}", "met" if t.is_met else "MISSED"]
@@ -65,6 +69,5 @@ def text(table: Table) -> str:
 
 
 def markdown(table: Table) -> str:
-    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-    rows = [table[0], ["-" * width for width in widths], *table[1:]]
-    return "".join(f"| {' | '.join(map(str.ljust, row, widths))} |\n" for row in rows)
+    header, *rows = (f"| {' | '.join(row)} |\n" for row in table)
+    return header + "|---" * len(table[0]) + "|\n" + "".join(rows)

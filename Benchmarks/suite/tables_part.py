@@ -18,15 +18,14 @@ from pathlib import Path
 import table_growth
 import tables
 from command import positive, run_main
-from figures import RATIO, Figure, Run, Target, distinct
-from rounds import Setup, summary
+from figures import CPU_SECONDS, RATIO, Figure, Run, Target, distinct, summary
+from rounds import Setup
 from servers import Failure, note
 from table_jobs import JOBS
 from table_runs import FORMATS, Runner
 
 PART = "tables"
 ROWS = 3_000_000
-CPU_SECONDS = "CPU seconds"
 PEERS = {
     "duckdb": "DuckDB",
     "polars": "Polars",
@@ -112,13 +111,12 @@ def markdown(figures: list[Figure]) -> str:
     }
     rows = [
         [CPU_SECONDS, *(f"{TITLES[kind]}: {system}" if system == "Cyclades" else system for kind, system in seconds)],
-        ["---"] * (1 + len(seconds)),
     ]
     for job in next(iter(seconds.values())):
         rows.append([f"`{job}` {JOBS[job].title}", *(f"{values[job]:.2f}" for values in seconds.values())])
     means = [statistics.geometric_mean(_values(figures, *column, RATIO).values() or [1]) for column in seconds]
     rows.append(["Relative to Cyclades, geometric mean", *(f"{mean:.2f}" for mean in means)])
-    return "".join(f"| {' | '.join(row)} |\n" for row in rows)
+    return tables.markdown(rows)
 
 
 def parse_arguments() -> argparse.Namespace:

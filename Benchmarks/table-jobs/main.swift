@@ -4,11 +4,13 @@ import CycladesMapReduce
 
 var jobs = JobRegistry()
 jobs.register(PlainSum.self)
-jobs.register(CombinedSum.self)
 jobs.register(BatchSum.self)
 jobs.register(Sessions.self)
-jobs.register(MacroSessions.self)
 jobs.register(Purchases.self)
 jobs.register(Links.self)
 jobs.register(Rank.self)
+#if Macros
+  jobs.register(CombinedSum.self)
+  jobs.register(MacroSessions.self)
+#endif
 await JobProgram.run(jobs: jobs)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Drives a three-node cluster with the clients that people have, and prints the table of clients that
-# docs/server/redis.md shows.
+# docs/server/redis-clients.md shows.
 #
 # usage: run.sh [CYCLADES [languages]]
 #

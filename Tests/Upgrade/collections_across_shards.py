@@ -55,7 +55,7 @@ class Mover(threading.Thread):
         while not self.stopping.is_set():
             try:
                 self.move()
-                random.choice([self.swap, self.check])()
+                random.choice([self.swap, self.check, self.pipeline])()
                 # Enough for the cluster's wait for writes, without many more transactions.
                 self.acknowledged += 10
             except redis.RedisError:
@@ -69,6 +69,19 @@ class Mover(threading.Thread):
             self.faults.append(f"{self.kind}: move {count} follows {self.count}, with {self.unknown} outstanding")
         self.unknown -= count - self.count
         self.count = count
+
+    def pipeline(self):
+        """An upgraded node runs these scripts and blocks in one batch, whose steps the older nodes apply."""
+        first, second = (f"{key}:count" for key in self.keys)
+        script = "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}"
+        pipeline = random.choice(self.clients).pipeline(transaction=False)
+        for _ in range(3):
+            pipeline.eval(script, 2, first, second)
+            pipeline.execute_command("MULTI").execute_command("INCR", first).execute_command("INCR", second)
+            pipeline.execute_command("EXEC")
+        pairs = [reply for reply in pipeline.execute() if isinstance(reply, list)]
+        if len(pairs) != 6 or any(a != b for a, b in pairs) or pairs != sorted(pairs):
+            self.faults.append(f"{self.kind}: a pipeline counted {pairs}")
 
     def swap(self):
         first, second = self.keys

@@ -1,0 +1,133 @@
+"""How a run of `make bench` proceeds, resumes and is published."""
+
+import contextlib
+import io
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from dataclasses import replace
+from pathlib import Path
+from unittest import mock
+
+import bench
+import headline
+import manual
+import steps
+from figures import CPU_SECONDS, RATE, RATIO, read_run, speedup, summary
+from servers import Failure
+from steps import Step
+
+
+class ProgressTests(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.calls = []
+
+    def step(self, name, error=None, **needs):
+        def measure(_):
+            self.calls.append(name)
+            if error:
+                raise error
+            return [summary(name, "load", "Cyclades", RATE, [1, 2, 3])]
+
+        return {name: Step(measure, 1, **needs)}
+
+    def bench(self, chosen, *flags):
+        """Returns what was printed."""
+        self.calls.clear()
+        arguments = ["bench", "--output", str(self.folder), "--prepare", *flags, "--only", *chosen]
+        with (
+            mock.patch.dict(steps.STEPS, chosen),
+            mock.patch.object(sys, "argv", arguments),
+            contextlib.redirect_stdout(io.StringIO()) as screen,
+            contextlib.redirect_stderr(io.StringIO()),
+        ):
+            bench.main()
+        return screen.getvalue()
+
+    def saved(self):
+        return read_run(self.folder / "results.json")
+
+    def test_an_interrupted_run_keeps_its_report_and_resumes(self):
+        with self.assertRaises(KeyboardInterrupt):
+            self.bench(self.step("ring") | self.step("paxos", KeyboardInterrupt()))
+        self.assertIn("id=ring", (self.folder / "report.html").read_text())
+        whole = self.step("ring") | self.step("paxos")
+        self.bench(whole)
+        self.assertEqual(self.calls, ["paxos"])
+        self.assertEqual([figure.part for figure in self.saved().figures], ["ring", "paxos"])
+        self.bench(whole)
+        self.assertEqual(self.calls, ["ring", "paxos"])
+
+    def test_other_settings_are_not_mixed_into_a_run(self):
+        with self.assertRaises(KeyboardInterrupt):
+            self.bench(self.step("ring") | self.step("paxos", KeyboardInterrupt()))
+        whole = self.step("ring") | self.step("paxos")
+        self.assertRaisesRegex(Failure, "cannot resume.*turns", self.bench, whole, "--pairs", "2", "--resume")
+        self.bench(whole, "--pairs", "2")
+        self.assertEqual(self.calls, ["ring", "paxos"])
+
+    def test_a_missing_peer_is_named_and_fails_nothing(self):
+        screen = self.bench(self.step("ring", peers="no-such-peer") | self.step("paxos"))
+        self.assertRegex(screen, "ring: not measured: .*no-such-peer")
+        self.assertEqual(self.saved().measured, ["paxos"])
+
+    def test_a_wrong_result_fails_the_run_after_the_other_parts(self):
+        with self.assertRaisesRegex(Failure, "failed: ring"):
+            self.bench(self.step("ring", Failure("wrong results")) | self.step("paxos"))
+        self.assertEqual(self.saved().measured, ["paxos"])
+        self.assertIn("FAILED: wrong results", (self.folder / "report.html").read_text())
+
+    def test_a_busy_machine_is_named(self):
+        for _ in os.sched_getaffinity(0):
+            spinner = self.enterContext(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
+            self.addCleanup(spinner.kill)
+        self.assertIn("ring: busy machine", self.bench(self.step("ring")))
+
+    def test_the_headline_pairs_turns_and_takes_the_fastest_peer(self):
+        def figure(system, *turns):
+            return summary("typed", "sum", system, CPU_SECONDS, turns)
+
+        ours = figure("Swift", 1, 4, 2)
+        self.assertEqual(speedup(ours, figure("a", 2, 2, 2)).turns, [2, 0.5, 1])
+        row = headline.table(headline._row("Sum", ours, [figure("slow", 9, 9, 9), figure("fast", 2, 2, 2)]))[1]
+        self.assertEqual(row, ["Sum", "2.00 CPU s", "fast: 2.00 CPU s", "1.00 (0.50 to 2.00)"])
+
+
+class ManualTests(unittest.TestCase):
+    def setUp(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for path in (manual.RESULTS, *manual.PAGES):
+            (folder / path).parent.mkdir(exist_ok=True)
+            shutil.copy(path, folder / path)
+        self.enterContext(contextlib.chdir(folder))
+
+    def figures(self, *arguments):
+        with mock.patch.object(sys, "argv", ["figures", *arguments]), contextlib.redirect_stdout(io.StringIO()):
+            manual.main()
+
+    def test_an_edited_figure_fails_the_check(self):
+        self.figures("--check")
+        page = manual.PAGES[0]
+        text = page.read_text()
+        page.write_text(text.replace(" ns |", "1 ns |", 1))
+        self.assertRaisesRegex(Failure, "README.md differ", self.figures, "--check")
+        self.figures()
+        self.assertEqual(page.read_text(), text)
+
+    def test_only_a_whole_run_of_a_named_machine_is_published(self):
+        run = read_run(manual.RESULTS)
+        short = [replace(figure, turns=[1, 1]) if figure.metric == RATIO else figure for figure in run.figures]
+        before = json.loads(manual.RESULTS.read_text())
+        for changed, message in (
+            (replace(run, context=run.context | {"machine": "unnamed"}), "names no machine"),
+            (replace(run, measured=run.measured[1:]), f"lacks {run.measured[0]}"),
+            (replace(run, figures=short), "has 2 pairs"),
+        ):
+            Path("new.json").write_text(changed.json())
+            self.assertRaisesRegex(Failure, message, self.figures, "new.json")
+        self.assertEqual(json.loads(manual.RESULTS.read_text()), before)
