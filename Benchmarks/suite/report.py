@@ -3,6 +3,7 @@
 import base64
 import html
 import io
+from itertools import cycle
 
 import headline
 import matplotlib
@@ -12,8 +13,8 @@ from matplotlib.figure import Figure as Canvas
 from matplotlib.patches import Patch
 
 # Okabe and Ito's colours, which most colour-blind readers can tell apart.
-OWN_COLOURS = ("#0072b2", "#e69f00", "#009e73")
-PEER_COLOURS = ("#666666", "#999999", "#c4c4c4")
+OWN_COLOURS = ("#0072b2", "#e69f00", "#009e73", "#56b4e9", "#d55e00", "#cc79a7", "#f0e442")
+PEER_COLOURS = ("#666666", "#999999", "#c4c4c4", "#333333", "#e0e0e0")
 OWN_NAMES = (
     *("Cyclades", "one node", "three replicas", "16 shards", "StoreClient", "on its reactor", "batches"),
     *("TreeDictionary", "Swift"),
@@ -34,7 +35,7 @@ img { width: 540px; max-width: 100%; vertical-align: top }
 def plot(figures: list[Figure], title: str) -> str:
     """An SVG bar chart of one metric. The processes of a system are stacked."""
     workloads, systems = distinct(f.workload for f in figures), distinct(f.system for f in figures)
-    own, peers = iter(OWN_COLOURS), iter(PEER_COLOURS)
+    own, peers = cycle(OWN_COLOURS), cycle(PEER_COLOURS)
     colours = {system: next(own if system.startswith(OWN_NAMES) else peers) for system in systems}
     rows = len({(f.workload, f.system) for f in figures}) + len(workloads) * 0.7
     canvas = Canvas(figsize=(7, 1.3 + 0.15 * rows), layout="constrained")

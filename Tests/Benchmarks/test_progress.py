@@ -16,6 +16,7 @@ from unittest import mock
 import bench
 import headline
 import manual
+import report
 import steps
 from figures import CPU_SECONDS, RATE, RATIO, read_run, speedup, summary
 from servers import Failure
@@ -87,6 +88,11 @@ class ProgressTests(unittest.TestCase):
             spinner = self.enterContext(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
             self.addCleanup(spinner.kill)
         self.assertIn("ring: busy machine", self.bench(self.step("ring")))
+
+    def test_the_report_plots_any_number_of_systems(self):
+        systems = [f"{name} {index}" for name in ("Cyclades", "peer") for index in range(9)]
+        svg = report.plot([summary("ring", "load", system, RATE, [1]) for system in systems], RATE)
+        self.assertEqual([system for system in systems if system not in svg], [])
 
     def test_the_headline_pairs_turns_and_takes_the_fastest_peer(self):
         def figure(system, *turns):
