@@ -82,7 +82,7 @@ PARTS = {
     ),
     "latency": Step(
         store_parts.latency,
-        40,
+        140,
         _built("store-latency"),
         REDIS,
         "A fixed offered load on 50 connections, timed from when each command was due.",

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target
+from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target, summary
 from loads import GET, KEY, LOADS, MEMBER, SET, warm_up
 from rounds import Contender, Setup, compare, output_of, settle
 from servers import Failure
@@ -53,6 +53,22 @@ def throughput(setup: Setup, shapes: Sequence[str] = tuple(SHAPES)) -> list[Figu
     return figures
 
 
+def _percentiles(setup: Setup, stores: Sequence[Store], command: Sequence[str], rate: int) -> list[Figure]:
+    """Medians of alternating turns, because one pause of the machine decides the p99 of a turn."""
+    load = (rate, max(1, int(rate * 3 * setup.turn_seconds)), encode(command).decode())
+    turns: dict[str, list[list[float]]] = {store.name: [] for store in stores}
+    for _ in range(setup.rounds):
+        for store in stores:
+            times = output_of(setup.programs / "store-latency", store.port, *load)
+            turns[store.name].append([float(value) for value in times.split()])
+            settle(store.pids().values())
+    return [
+        summary("latency", f"{command[0]} at {rate:,}/s", name, metric, values)
+        for name, own in turns.items()
+        for metric, values in zip(PERCENTILES, zip(*own, strict=True), strict=True)
+    ]
+
+
 def latency(setup: Setup) -> list[Figure]:
     figures = []
     clusters = [Cluster(setup.cyclades, shape) for shape in (ONE_NODE, THREE_NODES)]
@@ -61,15 +77,7 @@ def latency(setup: Setup) -> list[Figure]:
             LOADS["get"].prepare(store)
         for command in (SET, GET):
             for rate in OFFERED_RATES:
-                for store in stores:
-                    count = max(1, int(rate * 3 * setup.turn_seconds))
-                    times = output_of(
-                        setup.programs / "store-latency", store.port, rate, count, encode(command).decode()
-                    )
-                    figures += [
-                        Figure("latency", f"{command[0]} at {rate:,}/s", store.name, metric, float(value))
-                        for metric, value in zip(PERCENTILES, times.split(), strict=True)
-                    ]
+                figures += _percentiles(setup, stores, command, rate)
     return figures
 
 
