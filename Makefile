@@ -681,7 +681,7 @@ endif
 
 .PHONY: figures
 figures: ## Write the figures of a whole `make bench` into the manual; ARGS=.build/bench/results.json.
-	@$(BENCH_PYTHON) python3 Benchmarks/suite/manual.py $(ARGS)
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/publish.py $(ARGS)
 
 RUNGS := language-% core-% replica% sharded-% actor-% hot-% cart-%
 

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import cold_part
 import headline
+import plan
 import report
 import scaling_part
-import steps
 import tables
 from command import positive, run_main
 from figures import RATIO, Run, distinct, read_run
@@ -27,7 +27,7 @@ from rungs import CALLERS, KEYS, RUNGS
 from servers import Failure, note
 from stores import Peer
 
-PARTS = [headline.PART, *steps.PARTS]
+PARTS = [headline.PART, *plan.PARTS]
 
 
 def matching_rungs(pattern: str) -> list[str]:
@@ -42,7 +42,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--only",
         nargs="+",
-        type=lambda name: steps.ALIASES.get(name, name),
+        type=lambda name: plan.ALIASES.get(name, name),
         choices=PARTS,
         default=PARTS,
         metavar="PART",
@@ -135,7 +135,7 @@ def setup_of(options: argparse.Namespace, scratch: Path) -> Setup:
 
 def begin(options: argparse.Namespace) -> Run:
     """A new run, or the one that is resumed."""
-    names = steps.chosen([headline.PART] if options.quick else options.only)
+    names = plan.chosen([headline.PART] if options.quick else options.only)
     new, path = Run(context(options), [], [], pending=names), options.output / "results.json"
     if options.resume is False or not path.exists():
         return new
@@ -153,7 +153,7 @@ def begin(options: argparse.Namespace) -> Run:
     if not options.resume and (differing or not was_same_command):
         return new
     old.pending = [name for name in names if name not in old.measured]
-    old.targets = steps.targets(old.figures)
+    old.targets = plan.targets(old.figures)
     note(f"resuming the run of {old.context['date']}, which has measured {len(old.measured)} steps; --no-resume starts again")
     return old
 
@@ -167,11 +167,11 @@ def write(path: Path, text: str) -> None:
 
 def save(run: Run, old: Run | None, folder: Path) -> None:
     write(folder / "results.json", run.json())
-    write(folder / "report.html", report.page(run, old, {name: part.method for name, part in steps.PARTS.items()}))
+    write(folder / "report.html", report.page(run, old, {name: part.method for name, part in plan.PARTS.items()}))
     if ratios := tables.by_metric(run, "store").get(RATIO):
         write(folder / "store.svg", report.plot(ratios, f"Throughput relative to one durable {run.context['peer']}"))
-    for part in steps.MARKDOWN.keys() & run.measured:
-        write(folder / f"{part}.md", steps.MARKDOWN[part](run.figures))
+    for part in plan.MARKDOWN.keys() & run.measured:
+        write(folder / f"{part}.md", plan.MARKDOWN[part](run.figures))
 
 
 def main() -> None:
@@ -185,7 +185,7 @@ def main() -> None:
     # Not in /tmp, which may be memory, where a sync costs nothing.
     with tempfile.TemporaryDirectory(prefix="data-", dir=options.output.resolve()) as scratch:
         setup = setup_of(options, Path(scratch))
-        progress = Progress(run, steps.STEPS, setup, log, screen, partial(save, run, old, options.output))
+        progress = Progress(run, plan.STEPS, setup, log, screen, partial(save, run, old, options.output))
         progress.finish()
     if options.json:
         print(run.json())

@@ -16,9 +16,9 @@ from typing import TextIO
 import headline
 import tables
 from figures import Figure, Run
+from plan import HEADLINE, MARKDOWN, Step, targets
 from rounds import Setup
 from servers import Failure, deferred_interrupts, note
-from steps import HEADLINE, MARKDOWN, Step, targets
 
 # Other work makes figures doubtful from this share of all cores on.
 BUSY_SHARE = 0.2

@@ -3,6 +3,7 @@
 import base64
 import html
 import io
+import re
 from itertools import cycle
 
 import headline
@@ -15,9 +16,8 @@ from matplotlib.patches import Patch
 # Okabe and Ito's colours, which most colour-blind readers can tell apart.
 OWN_COLOURS = ("#0072b2", "#e69f00", "#009e73", "#56b4e9", "#d55e00", "#cc79a7", "#f0e442")
 PEER_COLOURS = ("#666666", "#999999", "#c4c4c4", "#333333", "#e0e0e0")
-OWN_NAMES = (
-    *("Cyclades", "one node", "three replicas", "16 shards", "StoreClient", "on its reactor", "batches"),
-    *("TreeDictionary", "Swift"),
+OWN_NAME = re.compile(
+    r"(Cyclades|one node|three replicas|16 shards|StoreClient|on its reactor|batches|(Tree)?Dictionary|Swift)\b"
 )
 
 STYLE = """
@@ -36,7 +36,7 @@ def plot(figures: list[Figure], title: str) -> str:
     """An SVG bar chart of one metric. The processes of a system are stacked."""
     workloads, systems = distinct(f.workload for f in figures), distinct(f.system for f in figures)
     own, peers = cycle(OWN_COLOURS), cycle(PEER_COLOURS)
-    colours = {system: next(own if system.startswith(OWN_NAMES) else peers) for system in systems}
+    colours = {system: next(own if OWN_NAME.match(system) else peers) for system in systems}
     rows = len({(f.workload, f.system) for f in figures}) + len(workloads) * 0.7
     canvas = Canvas(figsize=(7, 1.3 + 0.15 * rows), layout="constrained")
     axes = canvas.add_subplot()
@@ -97,7 +97,7 @@ def page(run: Run, old: Run | None, methods: dict[str, str]) -> str:
         _table(tables.of_remarks(run)) if run.remarks else "",
         "<p>Bars are medians, and thin lines the range over the rounds. Bars of CPU time have a segment for each ",
         "process: the leader's is first, and the load generator's is pale.",
-        "<nav>" + "".join(f"<a href='#{part}'>{part}</a>" for part in parts) + "</nav>",
+        "<nav>" + " ".join(f"<a href='#{part}'>{part}</a>" for part in parts) + "</nav>",
         _table(tables.of_targets(run)) if run.targets else "",
         "<h2>changes</h2>" + _table(tables.of_changes(old, run)) if old else "",
     ]

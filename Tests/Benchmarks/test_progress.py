@@ -15,12 +15,12 @@ from unittest import mock
 
 import bench
 import headline
-import manual
+import plan
+import publish
 import report
-import steps
 from figures import CPU_SECONDS, RATE, RATIO, read_run, speedup, summary
+from plan import Step
 from servers import Failure
-from steps import Step
 
 
 class ProgressTests(unittest.TestCase):
@@ -42,7 +42,7 @@ class ProgressTests(unittest.TestCase):
         self.calls.clear()
         arguments = ["bench", "--output", str(self.folder), "--prepare", *flags, "--only", *chosen]
         with (
-            mock.patch.dict(steps.STEPS, chosen),
+            mock.patch.dict(plan.STEPS, chosen),
             mock.patch.object(sys, "argv", arguments),
             contextlib.redirect_stdout(io.StringIO()) as screen,
             contextlib.redirect_stderr(io.StringIO()),
@@ -107,18 +107,18 @@ class ProgressTests(unittest.TestCase):
 class ManualTests(unittest.TestCase):
     def setUp(self):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for path in (manual.RESULTS, *manual.PAGES):
+        for path in (publish.RESULTS, *publish.PAGES):
             (folder / path).parent.mkdir(exist_ok=True)
             shutil.copy(path, folder / path)
         self.enterContext(contextlib.chdir(folder))
 
     def figures(self, *arguments):
         with mock.patch.object(sys, "argv", ["figures", *arguments]), contextlib.redirect_stdout(io.StringIO()):
-            manual.main()
+            publish.main()
 
     def test_an_edited_figure_fails_the_check(self):
         self.figures("--check")
-        page = manual.PAGES[0]
+        page = publish.PAGES[0]
         text = page.read_text()
         page.write_text(text.replace(" ns |", "1 ns |", 1))
         self.assertRaisesRegex(Failure, "README.md differ", self.figures, "--check")
@@ -126,9 +126,9 @@ class ManualTests(unittest.TestCase):
         self.assertEqual(page.read_text(), text)
 
     def test_only_a_whole_run_of_a_named_machine_is_published(self):
-        run = read_run(manual.RESULTS)
+        run = read_run(publish.RESULTS)
         short = [replace(figure, turns=[1, 1]) if figure.metric == RATIO else figure for figure in run.figures]
-        before = json.loads(manual.RESULTS.read_text())
+        before = json.loads(publish.RESULTS.read_text())
         for changed, message in (
             (replace(run, context=run.context | {"machine": "unnamed"}), "names no machine"),
             (replace(run, measured=run.measured[1:]), f"lacks {run.measured[0]}"),
@@ -136,4 +136,4 @@ class ManualTests(unittest.TestCase):
         ):
             Path("new.json").write_text(changed.json())
             self.assertRaisesRegex(Failure, message, self.figures, "new.json")
-        self.assertEqual(json.loads(manual.RESULTS.read_text()), before)
+        self.assertEqual(json.loads(publish.RESULTS.read_text()), before)

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import cold_part
 import headline
+import plan
 import scaling_part
-import steps
 import tables
 from command import run_main
 from figures import (
@@ -65,13 +65,18 @@ def _by_system(title: str, figures: Sequence[Figure]) -> str:
     return tables.markdown(_grid(title, figures, lambda figure: figure.workload, lambda figure: figure.system))
 
 
+def _heading(metric: str) -> str:
+    return metric if metric in PERCENTILES else metric[0].upper() + metric[1:]
+
+
 def _by_metric(figures: Sequence[Figure], column: Callable[[Figure], str]) -> str:
-    return tables.markdown(_grid("", figures, lambda figure: figure.metric[0].upper() + figure.metric[1:], column))
+    return tables.markdown(_grid("", figures, lambda figure: _heading(figure.metric), column))
 
 
 def _machine(run: Run) -> str:
     machine, processor, peer, turns = (run.context[key] for key in ("machine", "processor", "peer", "turns"))
-    lines = [f"Measured on {machine} ({processor}), with {peer} and turns of {turns}."]
+    cores, turns = processor.replace("×", "cores of", 1), turns.replace("×", "turns of", 1)
+    lines = [f"Measured on {machine} with {cores}, in {turns}, beside {peer}."]
     return "".join(f"{line}\n" for line in lines + [f"In `{step}`: {remark}." for step, remark in run.remarks.items()])
 
 
@@ -152,14 +157,14 @@ BLOCKS: dict[str, Callable[[Run], str]] = {
         lambda figure: f"{figure.system}, {figure.workload.split()[0]}",
     ),
     "mapreduce": lambda run: _by_system("Seconds", _select(run, "mapreduce", SECONDS)),
-    **{part: lambda run, part=part: steps.MARKDOWN[part](run.figures) for part in steps.MARKDOWN},
+    **{part: lambda run, part=part: plan.MARKDOWN[part](run.figures) for part in plan.MARKDOWN},
 }
 
 
 def check_publishable(run: Run, path: Path) -> None:
     if run.context.get("machine", "unnamed") == "unnamed":
         raise Failure(f'{path} names no machine; measure with `make bench ARGS="--machine NAME"`')
-    if missing := [name for name in steps.STEPS if name not in run.measured]:
+    if missing := [name for name in plan.STEPS if name not in run.measured]:
         raise Failure(f"{path} lacks {', '.join(missing)}; `make bench ARGS=--resume` measures them")
     if few := [figure for figure in run.figures if figure.metric == RATIO and len(figure.turns) < PAIRS_MIN]:
         raise Failure(f"{path}: '{few[0].name}' has {len(few[0].turns)} pairs, and a published ratio needs {PAIRS_MIN}")
@@ -168,9 +173,12 @@ def check_publishable(run: Run, path: Path) -> None:
 def compact(run: Run) -> str:
     """A results file with a line for each figure, and four significant digits."""
 
+    def shorten(text: str) -> float:
+        return float(f"{float(text):.4g}")
+
     def line(figure: Figure) -> str:
         fields = {name: value for name, value in asdict(figure).items() if value not in (None, "", [], ())}
-        rounded = json.loads(json.dumps(fields), parse_float=lambda text: float(f"{float(text):.4g}"))
+        rounded = json.loads(json.dumps(fields), parse_float=shorten, parse_int=shorten)
         return json.dumps(rounded, ensure_ascii=False, separators=(",", ":"))
 
     head = {"format": FORMAT, "context": run.context, "measured": run.measured, "remarks": run.remarks}
