@@ -141,6 +141,8 @@ def breaks(old: Node, new: Node | None) -> list[str]:
         run("swift-api-digester", "-diagnose-sdk", "-input-paths", before, "-input-paths", after, "-o", report)
         # The report has a heading in a comment for each kind of break, and a line for each break.
         found = [line for line in report.read_text().splitlines() if line.strip() and not line.startswith("/*")]
+    # That attribute only hides a declaration from the reference.
+    found = [line for line in found if not line.endswith(" @_documentation")]
     return found + [f"{name} is no longer re-exported" for name in sorted(reexports(old) - reexports(new))]
 
 

@@ -69,6 +69,7 @@ class CheckTests(ScratchRepository):
         self.change("Plumbing", "Wiring")
         self.change("size", "length")
         self.change("package func tune", "public func added")
+        self.change("public enum", "@_documentation(visibility: internal) public enum")
         self.output(".ci/check_api.py", "HEAD", succeeds=True)
 
     def test_api_check_follows_declarations_into_a_reexported_library(self):
