@@ -365,9 +365,9 @@ simulate-transactions: build ## Compare TRANSACTION_SEEDS runs of scripts and la
 
 # A seed of whole nodes takes two seconds, so these are tried first. Replace one that no longer finds its bug
 # with the seed that the search then prints.
-KNOWN_SEEDS ?= delayIsSkew=5 keepsSilentLinks=2 mixesIdentities=1 repeatsPulls=4 \
-  backupFailsOnNewLayout=25 cutIgnoresLocks=8 cutsAtLeaves=20 expiryUnderLock=14 forgetsEarly=11 \
-  forgetsEvictions=5 scanIgnoresLocks=1 splitIgnoresLocks=30 staleIncarnation=10 unlockOnTimeout=11
+KNOWN_SEEDS ?= delayIsSkew=49 keepsSilentLinks=2 mixesIdentities=1 repeatsPulls=4 \
+  backupFailsOnNewLayout=5 cutIgnoresLocks=19 cutsAtLeaves=20 expiryUnderLock=141 forgetsEarly=22 \
+  forgetsEvictions=5 scanIgnoresLocks=22 splitIgnoresLocks=5 staleIncarnation=56 unlockOnTimeout=33
 
 .PHONY: bugs
 bugs: build ## Plant each known bug in Paxos, in whole nodes and in transactions, and print the seed that finds it.
