@@ -28,7 +28,7 @@ debug = CYCLADES_EXTRAS='$(1)' $(SWIFT) build $(2) -Xswiftc -index-ignore-system
 # The compiler starts the plugin only for the benchmarks that use @FastCodable.
 optimised = for product in $(2); do CYCLADES_EXTRAS='$(1)' $(SWIFT) build -c release --product $$product $(TRAITS) \
   --static-swift-stdlib -Xswiftc -load-plugin-executable -Xswiftc '$(abspath $(MACRO_PLUGIN))\#CycladesMacros' \
-  $(or $(BUILD_FLAGS),-Xswiftc -gline-tables-only); done
+  $(or $(BUILD_FLAGS),-Xswiftc -gline-tables-only); done >&2
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
 RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
 NIGHTLY_TESTS = $(shell grep '^[A-Za-z]' Tests/Runner/nightly.txt | paste -s -d '|')
@@ -175,7 +175,7 @@ WITH_MACROS := --scratch-path .build/macros --traits Macros
 # Unoptimised, which swift-syntax builds in a fraction of the time. SwiftPM does not know that benchmarks use it.
 .PHONY: built-macro
 built-macro: setup
-	@$(call debug,,$(WITH_MACROS) --target CycladesState)
+	@$(call debug,,$(WITH_MACROS) --target CycladesState) >&2
 	@find Benchmarks -name '*.swift' -type f ! -newer $(MACRO_PLUGIN) -exec grep -q @FastCodable {} \; -exec touch {} +
 
 .PHONY: macros
@@ -737,7 +737,7 @@ bench-sizes: build bench-tools ## Measure scripts on large keys, and how long la
 
 .PHONY: bench-ring
 bench-ring: setup ## Measure the ring against other searches, all in one run.
-	@$(call optimised,benchmarks,bench-ring) >&2
+	@$(call optimised,benchmarks,bench-ring)
 	.build/release/bench-ring $(ARGS)
 
 .PHONY: bench-paxos

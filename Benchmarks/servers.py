@@ -24,17 +24,20 @@ from collections.abc import Iterator
 
 # Whoever ends a benchmark early, as timeout(1) does, ends its servers, too.
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # as under nohup
+    signal.signal(signal.SIGHUP, lambda *_: sys.exit(129))
 
 
 @contextlib.contextmanager
 def deferred_interrupts() -> Iterator[None]:
-    """Postpones Ctrl-C and SIGTERM, so that no process is lost between its spawn and its recording.
+    """Postpones Ctrl-C, SIGHUP and SIGTERM, so that no process is lost between its spawn and its recording.
 
     A signal mask would not do, because children inherit it.
     """
     received: list[int] = []
     # Other threads are never interrupted, and may not set handlers.
-    numbers = (signal.SIGINT, signal.SIGTERM) if threading.current_thread() is threading.main_thread() else ()
+    is_main = threading.current_thread() is threading.main_thread()
+    numbers = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM) if is_main else ()
     try:
         with contextlib.ExitStack() as restore:
             for number in numbers:

@@ -2,6 +2,7 @@
 
 import argparse
 import fnmatch
+import json
 import os
 import platform
 import re
@@ -9,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 
@@ -19,7 +21,7 @@ import report
 import scaling_part
 import tables
 from command import positive, run_main
-from figures import RATIO, Run, distinct, read_run
+from figures import EVERYTHING, RATIO, UNNAMED, Run, distinct, read_run
 from loads import LOADS
 from progress import Progress
 from rounds import Setup
@@ -28,6 +30,9 @@ from servers import Failure, note
 from stores import Peer
 
 PARTS = [headline.PART, *plan.PARTS]
+# The options that change what a part measures.
+SELECTING = ("loads", "scenarios", "rungs", "keys", "callers", "restart_keys", "cold_actors", "commands")
+SELECTING_PROGRAMS = ("baseline", "baseline_client", "cyclades", "ladder")
 
 
 def matching_rungs(pattern: str) -> list[str]:
@@ -36,9 +41,21 @@ def matching_rungs(pattern: str) -> list[str]:
     raise argparse.ArgumentTypeError(f"no rung matches '{pattern}'; choose from {', '.join(RUNGS)}")
 
 
+def machine_name(text: str) -> str:
+    if not re.fullmatch(r"[\w .,()/-]+", text):
+        raise argparse.ArgumentTypeError("use letters, digits, blanks and .,()/- only, because the name goes into pages")
+    return text
+
+
+def quick(text: str) -> str:
+    if text in PARTS:
+        raise argparse.ArgumentTypeError(f"to measure that part, say --only {text}")
+    return text
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make bench ARGS=...", description=__doc__)
-    parser.add_argument("quick", nargs="?", choices=["quick"], help="stop after the headline")
+    parser.add_argument("quick", nargs="?", type=quick, choices=["quick"], help="stop after the headline")
     parser.add_argument(
         "--only",
         nargs="+",
@@ -80,7 +97,7 @@ def parse_arguments() -> argparse.Namespace:
         default=".build/bench",
         help="the folder for the results; the servers use its disk (%(default)s)",
     )
-    parser.add_argument("--machine", default="unnamed", metavar="NAME", help="names this machine in the results")
+    parser.add_argument("--machine", type=machine_name, default=UNNAMED, metavar="NAME", help="names it in the results")
     parser.add_argument(
         "--resume",
         action=argparse.BooleanOptionalAction,
@@ -91,7 +108,10 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
     parser.add_argument("--ladder", type=Path, default=".build/release/ladder", help="(%(default)s)")
     parser.add_argument("--peer", default="redis-server", help="a valkey-server or redis-server")
-    return parser.parse_args()
+    options, defaults = parser.parse_args(), vars(parser.parse_args([]))
+    changed = [name for name in (*SELECTING, *SELECTING_PROGRAMS) if vars(options)[name] != defaults[name]]
+    options.selection = "; ".join(f"{name} {json.dumps(vars(options)[name], default=str)}" for name in changed) or EVERYTHING
+    return options
 
 
 def context(options: argparse.Namespace) -> dict[str, str]:
@@ -109,6 +129,7 @@ def context(options: argparse.Namespace) -> dict[str, str]:
         "peer": peer,
         "turns": f"{options.pairs} × {options.seconds} s",
         "ladder": f"{options.callers} callers, {options.keys} keys",
+        "selection": options.selection,
     }
 
 
@@ -133,29 +154,45 @@ def setup_of(options: argparse.Namespace, scratch: Path) -> Setup:
     )
 
 
-def begin(options: argparse.Namespace) -> Run:
-    """A new run, or the one that is resumed."""
-    names = plan.chosen([headline.PART] if options.quick else options.only)
-    new, path = Run(context(options), [], [], pending=names), options.output / "results.json"
+def keep(path: Path) -> None:
+    """Sets the results of an earlier run aside, which may have taken an hour."""
+    if path.exists():
+        stamp = datetime.fromtimestamp(path.stat().st_mtime).astimezone()
+        note(f"the earlier results are now {path.rename(path.with_name(f'results-{stamp:%Y%m%d-%H%M%S-%f}.json'))}")
+
+
+def resumed(options: argparse.Namespace, new: Run, path: Path) -> Run | None:
+    """The run in `path`, if it is to continue in place of the new one."""
     if options.resume is False or not path.exists():
-        return new
+        return None
     try:
         old = read_run(path)
     except Failure:
         if options.resume:
             raise
-        return new
-    differing = [key for key, value in new.context.items() if key != "date" and old.context.get(key) != value]
+        return None
+    differing = [key for key, value in new.context.items() if key not in ("date", "machine") and old.context.get(key) != value]
     if options.resume and differing:
         key = differing[0]
         raise Failure(f"cannot resume {path}: its {key} is '{old.context.get(key)}', and now '{new.context[key]}'")
-    was_same_command = old.pending and set(names) == {*old.measured, *old.pending, *old.remarks}
+    was_same_command = old.pending and set(new.pending) == {*old.measured, *old.pending, *old.remarks}
     if not options.resume and (differing or not was_same_command):
-        return new
-    old.pending = [name for name in names if name not in old.measured]
+        return None
+    if options.machine != UNNAMED:
+        old.context["machine"] = options.machine
+    old.pending = [name for name in new.pending if name not in old.measured]
     old.targets = plan.targets(old.figures)
-    note(f"resuming the run of {old.context['date']}, which has measured {len(old.measured)} steps; --no-resume starts again")
+    note(f"resuming the run of {old.context['date']}, which has measured {len(old.measured)} parts; --no-resume starts again")
     return old
+
+
+def begin(options: argparse.Namespace) -> Run:
+    names = plan.chosen([headline.PART] if options.quick else options.only)
+    new, path = Run(context(options), [], [], pending=names), options.output / "results.json"
+    if old := resumed(options, new, path):
+        return old
+    keep(path)
+    return new
 
 
 def write(path: Path, text: str) -> None:
@@ -179,6 +216,7 @@ def main() -> None:
     old = read_run(options.compare.expanduser()) if options.compare else None
     options.output.mkdir(parents=True, exist_ok=True)
     run, started, screen = begin(options), time.monotonic(), sys.stderr if options.json else sys.stdout
+    save(run, old, options.output)
     log = options.output / "build.log" if options.prepare else None
     if log:
         log.write_text("")
@@ -186,7 +224,11 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="data-", dir=options.output.resolve()) as scratch:
         setup = setup_of(options, Path(scratch))
         progress = Progress(run, plan.STEPS, setup, log, screen, partial(save, run, old, options.output))
-        progress.finish()
+        try:
+            progress.finish()
+        except KeyboardInterrupt:
+            note(f"\n{options.output / 'report.html'} has what was measured, and the same command resumes")
+            raise
     if options.json:
         print(run.json())
     elif run.targets:
@@ -195,7 +237,7 @@ def main() -> None:
         print(tables.text(tables.of_changes(old, run)), file=screen)
     note(f"wrote {options.output / 'results.json'} and {options.output / 'report.html'} in {time.monotonic() - started:.0f} s")
     if progress.failed:
-        raise Failure(f"these steps failed: {', '.join(progress.failed)}")
+        raise Failure(f"these parts failed: {', '.join(progress.failed)}")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import json
 import math
+import re
 import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
@@ -10,6 +11,11 @@ from pathlib import Path
 from servers import Failure
 
 FORMAT = 1
+# In a run's context, without --machine and without options that select.
+UNNAMED, EVERYTHING = "unnamed", "everything"
+OWN_NAME = re.compile(
+    r"(Cyclades|one node|three replicas|16 shards|StoreClient|on its reactor|batches|(Tree)?Dictionary|Swift|built in)\b"
+)
 
 RATE = "operations per second"
 RATIO = "throughput ratio"
@@ -102,7 +108,7 @@ def read_run(path: Path) -> Run:
         run.measured = list(stored.get("measured", []))
         run.pending = list(stored.get("pending", []))
         for figure in run.figures:
-            numbers = (figure.value, figure.low or 0, figure.high or 0, *figure.turns)
+            numbers = (figure.value, figure.low or 0, figure.high or 0, figure.generator_load or 0, *figure.turns)
             if not figure.name or not all(map(math.isfinite, numbers)):
                 raise Failure(f"{path}: '{figure.name}' is not a finite number")
     except OSError as error:
@@ -124,6 +130,11 @@ class Change:
     @property
     def is_better(self) -> bool:
         return (self.new.value > self.old.value) == (self.new.metric in HIGHER_IS_BETTER)
+
+    @property
+    def is_own(self) -> bool:
+        """Whether it is about Cyclades, and not about a peer or a load generator."""
+        return self.new.metric == RATIO or (bool(OWN_NAME.match(self.new.system)) and self.new.process != "client")
 
     @property
     def is_significant(self) -> bool:

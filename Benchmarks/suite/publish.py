@@ -7,6 +7,7 @@ import argparse
 import json
 import re
 import statistics
+import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -19,12 +20,14 @@ import tables
 from command import run_main
 from figures import (
     CPU,
+    EVERYTHING,
     FORMAT,
     PERCENTILES,
     PROJECTED,
     RATE,
     RATIO,
     SECONDS,
+    UNNAMED,
     Figure,
     Run,
     distinct,
@@ -49,7 +52,7 @@ def _select(run: Run, part: str, *metrics: str) -> list[Figure]:
 
 
 def _cell(figure: Figure) -> str:
-    return number(figure.value) + ("†" if figure.metric == RATIO and figure.is_generator_bound else "")
+    return number(figure.value) + ("†" if figure.is_generator_bound else "")
 
 
 def _grid(title: str, figures: Sequence[Figure], row: Callable[[Figure], str], column: Callable[[Figure], str]) -> Table:
@@ -74,9 +77,9 @@ def _by_metric(figures: Sequence[Figure], column: Callable[[Figure], str]) -> st
 
 
 def _machine(run: Run) -> str:
-    machine, processor, peer, turns = (run.context[key] for key in ("machine", "processor", "peer", "turns"))
-    cores, turns = processor.replace("×", "cores of", 1), turns.replace("×", "turns of", 1)
-    lines = [f"Measured on {machine} with {cores}, in {turns}, beside {peer}."]
+    machine, processor, peer = (run.context[key] for key in ("machine", "processor", "peer"))
+    cores = processor.replace("×", "cores of", 1)
+    lines = [f"Measured on {machine} with {cores}, beside {peer}."]
     return "".join(f"{line}\n" for line in lines + [f"In `{step}`: {remark}." for step, remark in run.remarks.items()])
 
 
@@ -162,8 +165,10 @@ BLOCKS: dict[str, Callable[[Run], str]] = {
 
 
 def check_publishable(run: Run, path: Path) -> None:
-    if run.context.get("machine", "unnamed") == "unnamed":
-        raise Failure(f'{path} names no machine; measure with `make bench ARGS="--machine NAME"`')
+    if run.context.get("machine", UNNAMED) == UNNAMED:
+        raise Failure(f'{path} names no machine; `make bench ARGS="--resume --machine NAME"` adds a name')
+    if (selection := run.context.get("selection", EVERYTHING)) != EVERYTHING:
+        raise Failure(f"{path} is not from a run with the default options: {selection}")
     if missing := [name for name in plan.STEPS if name not in run.measured]:
         raise Failure(f"{path} lacks {', '.join(missing)}; `make bench ARGS=--resume` measures them")
     if few := [figure for figure in run.figures if figure.metric == RATIO and len(figure.turns) < PAIRS_MIN]:
@@ -189,7 +194,10 @@ def filled(page: Path, run: Run) -> str:
     def block(match: re.Match[str]) -> str:
         if match[2] not in BLOCKS:
             raise Failure(f"{page} has a block '{match[2]}'; choose from {', '.join(BLOCKS)}")
-        return match[1] + BLOCKS[match[2]](run)
+        try:
+            return match[1] + BLOCKS[match[2]](run)
+        except (AssertionError, LookupError, StopIteration, ValueError) as error:
+            raise Failure(f"the results lack figures for the block '{match[2]}'") from error
 
     text, count = BLOCK.subn(block, page.read_text(encoding="utf-8"))
     if count == 0 or count != text.count("<!-- figures:"):
@@ -205,10 +213,12 @@ def main() -> None:
     options = parser.parse_args()
     source = options.results or RESULTS
     check_publishable(run := read_run(source), source)
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8") as rounded:
+        print(compact(run), file=rounded, flush=True)
+        # From the rounded figures, as the check reads them.
+        pages = {page: filled(page, read_run(Path(rounded.name))) for page in PAGES}
     if options.results:
         RESULTS.write_text(compact(run), encoding="utf-8")
-    # From the rounded figures, as the check reads them.
-    pages = {page: filled(page, read_run(RESULTS)) for page in PAGES}
     for page, text in pages.items():
         if not options.check:
             page.write_text(text, encoding="utf-8")

@@ -3,22 +3,18 @@
 import base64
 import html
 import io
-import re
 from itertools import cycle
 
 import headline
 import matplotlib
 import tables
-from figures import HIGHER_IS_BETTER, RATIO, Figure, Run, distinct, number
+from figures import HIGHER_IS_BETTER, OWN_NAME, RATIO, Figure, Run, distinct, number
 from matplotlib.figure import Figure as Canvas
 from matplotlib.patches import Patch
 
 # Okabe and Ito's colours, which most colour-blind readers can tell apart.
 OWN_COLOURS = ("#0072b2", "#e69f00", "#009e73", "#56b4e9", "#d55e00", "#cc79a7", "#f0e442")
 PEER_COLOURS = ("#666666", "#999999", "#c4c4c4", "#333333", "#e0e0e0")
-OWN_NAME = re.compile(
-    r"(Cyclades|one node|three replicas|16 shards|StoreClient|on its reactor|batches|(Tree)?Dictionary|Swift)\b"
-)
 
 STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; color: #222; background: #fff; max-width: 1100px; margin: 2em auto; padding: 0 1em }
@@ -94,8 +90,8 @@ def page(run: Run, old: Run | None, methods: dict[str, str]) -> str:
         "<h1>Cyclades benchmarks</h1>",
         "<p>" + html.escape(" · ".join(f"{key}: {value}" for key, value in run.context.items())),
         _table(rows) + f"<p>{html.escape(headline.METHOD)}" if len(rows) > 1 else "",
-        _table(tables.of_remarks(run)) if run.remarks else "",
-        "<p>Bars are medians, and thin lines the range over the rounds. Bars of CPU time have a segment for each ",
+        _table(tables.of_remarks(run)) if run.remarks or run.pending else "",
+        "<p>Bars are medians, and thin lines the range over the turns. Bars of CPU time have a segment for each ",
         "process: the leader's is first, and the load generator's is pale.",
         "<nav>" + " ".join(f"<a href='#{part}'>{part}</a>" for part in parts) + "</nav>",
         _table(tables.of_targets(run)) if run.targets else "",

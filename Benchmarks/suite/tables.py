@@ -30,7 +30,8 @@ def of_figures(figures: list[Figure]) -> Table:
 
 
 def of_remarks(run: Run) -> Table:
-    return [["step", "remark"], *([step, remark] for step, remark in run.remarks.items())]
+    remarks = dict.fromkeys(run.pending, "not measured yet") | run.remarks
+    return [["part", "remark"], *map(list, remarks.items())]
 
 
 def of_targets(run: Run) -> Table:
@@ -56,7 +57,7 @@ def of_changes(old: Run, new: Run) -> Table:
             number(c.old.value),
             number(c.new.value),
             f"{c.percent:+.0f} %",
-            "better" if c.is_better else "WORSE",
+            ("better" if c.is_better else "WORSE") if c.is_own else "not ours",
         ]
         for c in changed
     ]

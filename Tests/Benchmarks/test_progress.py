@@ -72,6 +72,33 @@ class ProgressTests(unittest.TestCase):
         self.bench(whole, "--pairs", "2")
         self.assertEqual(self.calls, ["ring", "paxos"])
 
+    def test_other_loads_are_not_mixed_into_a_run(self):
+        with self.assertRaises(KeyboardInterrupt):
+            self.bench(self.step("ring") | self.step("paxos", KeyboardInterrupt()), "--loads", "set")
+        self.assertIn("<td>paxos</td><td>not measured yet", (self.folder / "report.html").read_text())
+        self.bench(self.step("ring") | self.step("paxos"), "--loads", "zadd")
+        self.assertEqual(self.calls, ["ring", "paxos"])
+
+    def test_a_new_run_keeps_the_earlier_results(self):
+        for name in ("ring", "paxos", "store"):
+            self.bench(self.step(name))
+        kept = [read_run(path).measured for path in sorted(self.folder.glob("results-*.json"))]
+        self.assertEqual(kept, [["ring"], ["paxos"]])
+
+    def test_resuming_a_whole_run_names_it_and_writes_its_report(self):
+        self.bench(self.step("ring"))
+        (self.folder / "report.html").unlink()
+        self.bench(self.step("ring"), "--resume", "--machine", "box")
+        self.bench(self.step("ring"), "--resume")
+        self.assertEqual(self.calls, [])
+        self.assertIn("machine: box", (self.folder / "report.html").read_text())
+
+    def test_a_hangup_cleans_up(self):
+        script = "import os, signal, servers\ntry: os.kill(os.getpid(), signal.SIGHUP)\nfinally: print('cleaned')"
+        command = ["env", "--default-signal=HUP", sys.executable, "-c", script]
+        run = subprocess.run(command, capture_output=True, text=True, check=False)
+        self.assertEqual((run.returncode, run.stdout), (129, "cleaned\n"))
+
     def test_a_missing_peer_is_named_and_fails_nothing(self):
         screen = self.bench(self.step("ring", peers="no-such-peer") | self.step("paxos"))
         self.assertRegex(screen, "ring: not measured: .*no-such-peer")
@@ -125,6 +152,11 @@ class ManualTests(unittest.TestCase):
         self.figures()
         self.assertEqual(page.read_text(), text)
 
+    def test_the_pages_say_that_the_machine_was_busy(self):
+        Path("new.json").write_text(replace(read_run(publish.RESULTS), remarks={"ring": "busy machine"}).json())
+        self.figures("new.json")
+        self.assertIn("In `ring`: busy machine.", publish.PAGES[0].read_text())
+
     def test_only_a_whole_run_of_a_named_machine_is_published(self):
         run = read_run(publish.RESULTS)
         short = [replace(figure, turns=[1, 1]) if figure.metric == RATIO else figure for figure in run.figures]
@@ -133,6 +165,8 @@ class ManualTests(unittest.TestCase):
             (replace(run, context=run.context | {"machine": "unnamed"}), "names no machine"),
             (replace(run, measured=run.measured[1:]), f"lacks {run.measured[0]}"),
             (replace(run, figures=short), "has 2 pairs"),
+            (replace(run, context=run.context | {"selection": "loads set"}), "default options: loads set"),
+            (replace(run, figures=[f for f in run.figures if f.part != "cold"]), "lack figures for the block 'cold'"),
         ):
             Path("new.json").write_text(changed.json())
             self.assertRaisesRegex(Failure, message, self.figures, "new.json")
