@@ -194,6 +194,27 @@ class CacheTest(NodeTest):
         client.flushall()
         wait_for(lambda: all(memory(node) - empty < size / 4 for node in nodes))
 
+    def test_a_snapshot_replaces_the_state_without_a_second_copy(self):
+        nodes = self.nodes(3, *self.shape)
+        client, size = nodes[0].client(), 120 * MIB
+
+        def write():
+            for first in range(0, 1200, 10):
+                store(client, [f"{{{first}}}{number}" for number in range(10)], size // 1200)
+
+        write()
+        wait_for(lambda: used(nodes[2]) > size)
+        before = memory(nodes[2], "VmHWM")
+        nodes[2].process.kill()
+        nodes[2].process.wait()
+        for _ in range(4):
+            write()
+        client.set("last", bytes(MIB))
+        nodes[2].start()
+        nodes[2].text("/readyz")
+        wait_for(lambda: used(nodes[2]) == used(nodes[0]) > size + MIB)
+        self.assertLess(memory(nodes[2], "VmHWM") - before, size / 3)
+
     def test_gaps_between_keys_are_returned_once(self):
         (node,) = self.nodes(1, *self.shape)
         client, count, size = node.client(), 5000, 40_000
