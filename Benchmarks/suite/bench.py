@@ -216,7 +216,8 @@ def main() -> None:
     old = read_run(options.compare.expanduser()) if options.compare else None
     options.output.mkdir(parents=True, exist_ok=True)
     run, started, screen = begin(options), time.monotonic(), sys.stderr if options.json else sys.stdout
-    save(run, old, options.output)
+    if run.measured:
+        save(run, old, options.output)
     log = options.output / "build.log" if options.prepare else None
     if log:
         log.write_text("")
@@ -227,7 +228,8 @@ def main() -> None:
         try:
             progress.finish()
         except KeyboardInterrupt:
-            note(f"\n{options.output / 'report.html'} has what was measured, and the same command resumes")
+            if run.measured:
+                note(f"\n{options.output / 'report.html'} has what was measured, and the same command resumes")
             raise
     if options.json:
         print(run.json())
