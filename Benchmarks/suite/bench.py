@@ -47,7 +47,7 @@ def machine_name(text: str) -> str:
     return text
 
 
-def quick(text: str) -> str:
+def not_a_part(text: str) -> str:
     if text in PARTS:
         raise argparse.ArgumentTypeError(f"to measure that part, say --only {text}")
     return text
@@ -55,7 +55,7 @@ def quick(text: str) -> str:
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make bench ARGS=...", description=__doc__)
-    parser.add_argument("quick", nargs="?", type=quick, choices=["quick"], help="stop after the headline")
+    parser.add_argument("quick", nargs="?", type=not_a_part, choices=["quick"], help="stop after the headline")
     parser.add_argument(
         "--only",
         nargs="+",

@@ -44,7 +44,7 @@ class Figure:
     high: float | None = None
     # The share of a core that the load generator took; for a ratio, the higher of its two.
     generator_load: float | None = None
-    # The value of each round, by which two figures of a part are paired.
+    # The value of each turn, by which two figures of a part are paired.
     turns: Sequence[float] = ()
 
     @property

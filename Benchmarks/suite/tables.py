@@ -57,7 +57,7 @@ def of_changes(old: Run, new: Run) -> Table:
             number(c.old.value),
             number(c.new.value),
             f"{c.percent:+.0f} %",
-            ("better" if c.is_better else "WORSE") if c.is_own else "not ours",
+            ("better" if c.is_better else "WORSE") if c.is_own else "peer or client",
         ]
         for c in changed
     ]

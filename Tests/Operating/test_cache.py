@@ -32,6 +32,11 @@ def store(client, keys, size, **options):
     pipeline.execute()
 
 
+def overwrite(client, size):
+    for first in range(0, 1200, 10):
+        store(client, [f"{{{first}}}{number}" for number in range(10)], size // 1200)
+
+
 def used(node):
     with redis.Redis("127.0.0.1", node.cluster) as client:
         return client.info("memory")["used_memory"]
@@ -176,17 +181,12 @@ class CacheTest(NodeTest):
         nodes = self.nodes(3, *self.shape)
         client, size = nodes[0].client(), 120 * MIB
         empty = memory(nodes[2])
-
-        def write():
-            for first in range(0, 1200, 10):
-                store(client, [f"{{{first}}}{number}" for number in range(10)], size // 1200)
-
-        write()
+        overwrite(client, size)
         wait_for(lambda: used(nodes[2]) > size)
         before = memory(nodes[2], "VmHWM")
         nodes[2].process.send_signal(signal.SIGSTOP)
         for _ in range(4):
-            write()
+            overwrite(client, size)
         client.set("last", bytes(MIB))
         nodes[2].process.send_signal(signal.SIGCONT)
         wait_for(lambda: used(nodes[2]) == used(nodes[0]) > size + MIB)
@@ -197,18 +197,13 @@ class CacheTest(NodeTest):
     def test_a_snapshot_replaces_the_state_without_a_second_copy(self):
         nodes = self.nodes(3, *self.shape)
         client, size = nodes[0].client(), 120 * MIB
-
-        def write():
-            for first in range(0, 1200, 10):
-                store(client, [f"{{{first}}}{number}" for number in range(10)], size // 1200)
-
-        write()
+        overwrite(client, size)
         wait_for(lambda: used(nodes[2]) > size)
         before = memory(nodes[2], "VmHWM")
         nodes[2].process.kill()
         nodes[2].process.wait()
         for _ in range(4):
-            write()
+            overwrite(client, size)
         client.set("last", bytes(MIB))
         nodes[2].start()
         nodes[2].text("/readyz")
