@@ -273,6 +273,7 @@ extension Paxos {
     for index in peers.indices {
       peers[index].heardAt = now
       peers[index].sent = peers[index].match
+      peers[index].unansweredBytes = 0
     }
     openBallot()
     broadcastEntries()

@@ -97,11 +97,20 @@ extension Paxos {
 
   /// Sends a peer the entries that it has not been sent, unless it lags so far that it must fetch
   /// first.
+  ///
+  /// Beyond what is undecided, a peer gets only an eighth of `windowBytes` until it replies. The
+  /// entries for a paused peer would otherwise fill this node's send queue, and later the peer's
+  /// memory, faster than its disk takes them.
   mutating func sendEntries(to index: Int) {
     guard index != own, isAlive(index) else { return }
-    while peers[index].sent >= window.floor, peers[index].sent < match {
+    let unansweredMax = proposer.bytes + configuration.windowBytes / 8
+    while peers[index].sent >= window.floor, peers[index].sent < match,
+      peers[index].unansweredBytes <= unansweredMax
+    {
       peers[index].sent += 1
-      send(.accept(window.entry(peers[index].sent)), to: peers[index].member.id)
+      let entry = window.entry(peers[index].sent)
+      peers[index].unansweredBytes += entry.payload.byteCount
+      send(.accept(entry), to: peers[index].member.id)
     }
   }
 
@@ -119,6 +128,7 @@ extension Paxos {
   mutating func receiveAccepted(_ ballot: Ballot, match: Slot, from index: Int) {
     guard role == .leader, ballot == promised, match <= self.match else { return }
     peers[index].heardAt = now
+    peers[index].unansweredBytes = 0
     if match > peers[index].match {
       peers[index].match = match
       peers[index].sent = max(peers[index].sent, match)

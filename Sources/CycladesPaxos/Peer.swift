@@ -17,6 +17,8 @@ struct Peer {
   /// The last slot sent to it in an `accept`. It is fully pipelined when this is the leader's last
   /// slot.
   var sent: Slot = 0
+  /// The bytes of the entries sent to it since its last reply.
+  var unansweredBytes = 0
   /// The first slot of the last retransmission, and the newest heartbeat round at that time.
   var resent: (from: Slot, round: UInt64) = (0, 0)
   /// Whether decisions are expected without it; see `Paxos+Thrift.swift`.

@@ -19,14 +19,14 @@ struct Driver {
 
   init(
     node: UInt32 = 1, members: [UInt32] = [1, 2, 3], recovered: Recovered = Recovered(),
-    incarnation: UInt64 = 0, window: Int = 64, maximumReads: Int = 65_536, lease: Lease? = nil,
-    acceptances: Int? = nil
+    incarnation: UInt64 = 0, window: Int = 64, windowBytes: Int = 64 << 20,
+    maximumReads: Int = 65_536, lease: Lease? = nil, acceptances: Int? = nil
   ) throws {
     let membership = Membership(
       number: 0, members: members.map { Member(id: NodeID($0)) }, acceptances: acceptances)
     let configuration = Configuration(
       node: NodeID(node), incarnation: incarnation, membership: membership, window: window,
-      maximumReads: maximumReads, lease: lease)
+      windowBytes: windowBytes, maximumReads: maximumReads, lease: lease)
     core = try Paxos(
       configuration, recovered: recovered, seed: 1,
       makeMembership: { value(1, membership: $0) }, makeNoop: { value(0, isNoop: true) })

@@ -31,6 +31,34 @@ import Testing
     #expect(node.propose(5).slot == 5)
   }
 
+  @Test("a silent peer gets few decided entries, and the rest when it replies")
+  func silentPeerIsNotFlooded() throws {
+    var node = try Driver(windowBytes: 32)
+    node.lead()
+    var effects: [String] = []
+    for slot in 2...20 as ClosedRange<Slot> {
+      effects += node.propose(slot).effects + node.sync()
+      effects += node.receive(.accepted(ballot(1, 1), through: slot), from: 2)
+    }
+    #expect(node.core.commit == 20)
+    #expect(effects.last { $0.hasPrefix("to 3: accept") } == "to 3: accept 6@1.1 commit 5")
+
+    for slot in [6, 11, 16] as [Slot] {
+      #expect(
+        node.receive(.accepted(ballot(1, 1), through: slot), from: 3)
+          == (slot + 1...min(slot + 5, 20)).map { "to 3: accept \($0)@1.1 commit \($0 - 1)" })
+    }
+  }
+
+  @Test("undecided entries are sent without waiting for a reply")
+  func undecidedEntriesAreNotHeldBack() throws {
+    var node = try Driver(windowBytes: 32)
+    node.lead()
+    for slot in 2...32 as ClosedRange<Slot> {
+      #expect(node.propose(slot).effects.last == "to 3: accept \(slot)@1.1 commit 0")
+    }
+  }
+
   @Test(
     "a follower accepts in order, acknowledges what is durable in one message, and asks for gaps")
   func follower() throws {
