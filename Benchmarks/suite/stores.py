@@ -50,7 +50,9 @@ class Store:
                 if self.is_ready():
                     return
             time.sleep(0.02)
-        raise Failure(f"{self.name} did not start: {log.read_text()[-500:]}")
+        status = next((process.returncode for process in self.processes if process.poll() is not None), None)
+        cause = "it was not ready in time" if status is None else f"exit status {status}"
+        raise Failure(f"{self.name} did not start ({cause}): {log.read_text()[-500:]}")
 
     @deferred_interrupts()
     def kill(self) -> None:

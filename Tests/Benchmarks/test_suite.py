@@ -16,7 +16,7 @@ from figures import CPU, RATIO, Change, Figure, Run, read_run
 from harness import wait_for
 from loads import LOADS
 from servers import Failure, Redis
-from stores import Peer, running
+from stores import ONE_NODE, Cluster, Peer, running
 
 BENCH = [sys.executable, "Benchmarks/suite/bench.py"]
 
@@ -56,6 +56,10 @@ class SuiteTests(unittest.TestCase):
             self.assertGreater(writes[scaling_part.ENTRIES], 2 * reads[scaling_part.ENTRIES])
             self.assertGreater(writes[scaling_part.TOTAL], 2 * writes[scaling_part.BUSIEST])
             self.assertGreater(turn(peer, "mset")[scaling_part.MESSAGES], 0)
+
+    def test_a_server_that_exits_silently_has_its_status_reported(self):
+        with self.assertRaisesRegex(Failure, r"one node did not start \(exit status 1\)"):
+            self.enterContext(running(self.folder, Cluster(Path("/bin/false"), ONE_NODE)))
 
     def test_an_interrupt_leaves_nothing_behind(self):
         command = [*BENCH, "--only", "memory", "--output", self.folder]
