@@ -104,8 +104,8 @@ extension Paxos {
   }
 
   /// The voter that should lead instead of this node: the `favourite`, or else the most preferred
-  /// one, provided that it has kept up for long enough. If this node is no longer a voter, any
-  /// voter that keeps up will do.
+  /// one, provided that it has kept up for long enough and its disk is not slow. If this node is no
+  /// longer a voter, any voter that keeps up will do.
   private func preferredSuccessor() -> NodeID? {
     guard schedule.next == nil, proposer.unprepared == nil, commit >= proposer.opening,
       configuration.timing.returnDelay > 0 || !isElectable
@@ -119,6 +119,7 @@ extension Paxos {
     }
     for member in members {
       if member.id == configuration.node, isElectable { return nil }
+      if isElectable, slowDisks.contains(member.id) { continue }
       guard member.kind == .voter, let peer = peers.first(where: { $0.member == member }),
         !peer.audited.differs, let since = peer.keepsUpSince, now - since >= timeout
       else { continue }
@@ -158,11 +159,13 @@ extension Paxos {
     }.map { (peers[$0].member.id, peers[$0].match) }
   }
 
-  /// The possible successors of this leader: the other live voters, most up to date first.
+  /// The possible successors of this leader: the other live voters, most up to date first, and
+  /// those with slow disks last.
   public var heirs: [NodeID] {
-    peers.indices.filter { $0 != own && isAlive($0) && peers[$0].member.kind == .voter }
+    let all = peers.indices.filter { $0 != own && isAlive($0) && peers[$0].member.kind == .voter }
       .filter { !peers[$0].audited.differs }
       .sorted { peers[$0].match > peers[$1].match }.map { peers[$0].member.id }
+    return all.filter { !slowDisks.contains($0) } + all.filter(slowDisks.contains)
   }
 
   /// Steps down in favour of the most up-to-date voter. Call it when the shell can no longer serve

@@ -91,6 +91,9 @@ public struct Paxos {
   /// The shell sets it, for example to the node that most requests come from. Only a leader uses
   /// it.
   public var favourite: NodeID?
+  /// The peers whose disks are slow or stalled, as the shell knows. They are the last choice for a
+  /// leader, because a group has none until the candidate's promise is durable.
+  package var slowDisks: [NodeID] = []
   /// Whether the shell starts the transfer to a `dueSuccessor`, so that it can finish its work first.
   package var defersTransfers = false
   /// Whether it ignores TimeoutNow.

@@ -168,6 +168,26 @@ import Testing
     #expect(effects(of: 100..<200).contains("to 2: timeout-now 1.1"))
   }
 
+  @Test("a node with a slow disk is not handed the leadership until it has recovered")
+  func slowDiskIsAvoided() throws {
+    var node = try Driver(members: [2, 1, 3])
+    node.lead()
+    _ = node.sync()
+    func effects(of rounds: Range<UInt64>) -> [String] {
+      rounds.flatMap { round in
+        node.wait(Driver.heartbeat)
+          + node.receive(.heartbeatReply(ballot(1, 1), through: 1, round: round), from: 2)
+          + node.receive(.heartbeatReply(ballot(1, 1), through: 1, round: round), from: 3)
+      }
+    }
+    node.core.slowDisks = [2]
+    #expect(!effects(of: 2..<100).contains { $0.contains("timeout-now") })
+    #expect(node.core.heirs == [3, 2])
+    node.core.slowDisks = []
+    #expect(effects(of: 100..<102).contains("to 2: timeout-now 1.1"))
+    #expect(node.core.heirs == [2, 3])
+  }
+
   @Test("a leader whose disk stalls hands over to whoever has the most")
   func stalledDisk() throws {
     var node = try Driver()

@@ -1,5 +1,7 @@
 """A slow or stalled disk, as the operator of an idle server or app sees it."""
 
+import time
+
 import test_apps
 from harness import wait_for
 from nodes import ROOT, NodeTest
@@ -14,12 +16,32 @@ def preload_delay(test):
     test.env |= {"LD_PRELOAD": str(library), "DELAY_FOLDER": str(test.folder), "CYCLADES_IO": "epoll"}
 
 
+def leaders(node):
+    return [shard.get("leader") for shard in node.status()["shards"]]
+
+
+def do_leaders_stay(node, seconds):
+    before, deadline = leaders(node), time.monotonic() + seconds
+    while None not in before and leaders(node) == before:
+        if time.monotonic() > deadline:
+            return True
+        time.sleep(0.05)
+    return False
+
+
+def wait_for_settled_leaders(node):
+    # A shard returns to its preferred node after three seconds.
+    wait_for(lambda: do_leaders_stay(node, 5))
+
+
 class SickDiskTest(NodeTest):
     def setUp(self):
         super().setUp()
         preload_delay(self)
 
     def check_faults(self, healthy, sick, *connect):
+        # A transfer to a node that is not yet known to be slow would leave a shard without a leader.
+        wait_for_settled_leaders(healthy)
         check = [CYCLADES, "status", "--check", *connect]
         delay = self.folder / f"delay-{sick.process.pid}"
 
@@ -42,6 +64,22 @@ class SickDiskTest(NodeTest):
         sick.text("/readyz")
         wait_for(lambda: not problems())
         self.run_program(*check, "--all-nodes")
+
+    def test_a_slow_node_gets_no_leadership(self):
+        one, _, three = test_apps.AppTest.running(self, test_apps.AppTest.plan(self, 3))
+        wait_for_settled_leaders(one)
+        preferred = leaders(one)
+        three.kill()
+        wait_for(lambda: not {None, three.id} & set(leaders(one)))
+        three.start()
+        three.text("/readyz")
+        delay = self.folder / f"delay-{three.process.pid}"
+        delay.write_text("800")
+        wait_for(lambda: "has a slow disk" in str(one.status()["problems"]))
+        wait_for_settled_leaders(one)
+        self.assertTrue(do_leaders_stay(one, 20), "a leader changed")
+        delay.unlink()
+        wait_for(lambda: leaders(one) == preferred)
 
     def test_server(self):
         one, _, three = self.nodes(3, "--shards=4", "--reactors=2")

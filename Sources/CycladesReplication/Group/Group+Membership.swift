@@ -32,6 +32,8 @@ extension Group {
   /// Sets the preferred leader, which may be this node.
   func favour(_ node: NodeID?) { core.favourite = node }
 
+  func noteSlowDisks(of nodes: [NodeID]) { core.slowDisks = nodes }
+
   /// Whether the replica knows less than it did when this node last dropped the group.
   ///
   /// The entries that it had accepted are gone, so it does not vote until it has all of them back

@@ -12,6 +12,9 @@ extension ReplicaHost {
     return faults
   }
 
+  /// The connected peers that report a slow or stalled disk.
+  var slowDisks: [NodeID] { Array(peerDirectory.diskFaults.keys) }
+
   /// Logs a change of `diskFault`.
   func checkDisk() {
     guard diskFault != loggedDiskFault else { return }

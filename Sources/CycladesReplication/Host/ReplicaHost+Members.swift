@@ -48,6 +48,8 @@ extension ReplicaHost {
         isWaiting = true
         continue
       }
+      // A quiet group has had no tick.
+      replica.noteSlowDisks(of: slowDisks)
       guard let successor = replica.core.heirs.first(where: peerDirectory.canServeRequests) else {
         continue
       }

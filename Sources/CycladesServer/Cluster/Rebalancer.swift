@@ -302,9 +302,11 @@ final class Rebalancer {
   }
 
   /// The elections of a foreign node are ignored, so a transfer to it would only depose the leader.
+  /// A node with a slow disk keeps the groups that it leads, but gets no more.
   private func isFitToLead(_ node: NodeID) -> Bool {
-    !fullDisks.contains(node) && host.replicaHost?.isForeign(node) != true
-      && host.replicaHost?.diskFaults[node] != .stalled
+    let fault = host.replicaHost?.diskFaults[node]
+    return !fullDisks.contains(node) && host.replicaHost?.isForeign(node) != true
+      && (fault == nil || fault == .slow && node == configuration.node)
   }
 
   private func plannedVoters(_ id: UInt32, _ map: ClusterMap) -> [NodeID] {
