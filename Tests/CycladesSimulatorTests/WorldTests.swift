@@ -123,6 +123,19 @@ struct WorldTests {
     func completed(_ token: UInt64, result: Int) { results.append(result) }
   }
 
+  @Test("what is queued on a slow link arrives as soon as its limit is removed")
+  func healedLink() throws {
+    let pair = try Pair()
+    pair.world.limit(from: 1, to: 0, bytesPerSecond: 10_000)
+    let bytes = (0..<200_000).map { UInt8(truncatingIfNeeded: $0 / 7) }
+    let caller = try connect(pair, bytes)
+    try pair.run(for: .seconds(2))
+    #expect((1...20_000).contains(caller.answer.count))
+    pair.world.limit(from: 1, to: 0, bytesPerSecond: nil)
+    try pair.run(for: .milliseconds(100))
+    #expect(caller.answer == bytes)
+  }
+
   @Test("a crash spares what was durable or synced, and may lose what was neither")
   func crash() throws {
     let path = FileManager.default.temporaryDirectory.appendingPathComponent(

@@ -459,6 +459,24 @@ void cyc_world_reset(cyc_world *w, uint32_t a, uint32_t b) {
   }
 }
 
+void cyc_world_limit(cyc_world *w, uint32_t from, uint32_t to, uint32_t bytes_per_second) {
+  world_link *link = world_link_of(w, from, to);
+  link->bytes_per_second = bytes_per_second;
+  if (bytes_per_second != 0 || link->free_at <= w->now) return;
+  // Otherwise a healed link would stay slow for as long as its queue takes at the old rate.
+  link->free_at = w->now;
+  const uint64_t due = w->now + w->options.latency_ns;
+  for (uint32_t i = 0; i < w->socket_count; i++) {
+    world_socket *s = &w->sockets[i];
+    if (s->host != to || !s->wire.first || host_at(w, &s->remote) != from) continue;
+    for (chunk *c = s->wire.first; c; c = c->next) {
+      if (c->due > due) c->due = due;
+    }
+    s->last_due = s->wire.last->due;
+    arm(w, s, due);
+  }
+}
+
 void cyc_world_forget(cyc_world *w, uint32_t a, uint32_t b) {
   for (uint32_t i = 0; i < w->socket_count; i++) {
     world_socket *s = &w->sockets[i];

@@ -126,10 +126,6 @@ void cyc_world_block(cyc_world *w, uint32_t from, uint32_t to, bool is_blocked) 
   world_link_of(w, from, to)->is_blocked = is_blocked;
 }
 
-void cyc_world_limit(cyc_world *w, uint32_t from, uint32_t to, uint32_t bytes_per_second) {
-  world_link_of(w, from, to)->bytes_per_second = bytes_per_second;
-}
-
 uint64_t cyc_world_sent(const cyc_world *w, uint32_t from, uint32_t to) {
   return world_link_of(w, from, to)->sent;
 }

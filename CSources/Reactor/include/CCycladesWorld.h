@@ -70,7 +70,7 @@ cyc_world_statistics cyc_world_report(const cyc_world *world);
 void cyc_world_block(cyc_world *world, uint32_t from, uint32_t to, bool is_blocked);
 
 /// Limits the link `from` -> `to` to so many bytes a second; 0 for no limit. Its streams share
-/// one queue, in which each may have its window.
+/// one queue, in which each may have its window. Removing the limit delivers that queue at once.
 void cyc_world_limit(cyc_world *world, uint32_t from, uint32_t to, uint32_t bytes_per_second);
 
 /// The bytes that were sent on the link `from` -> `to`.
