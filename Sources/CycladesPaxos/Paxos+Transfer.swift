@@ -168,7 +168,7 @@ extension Paxos {
     return all.filter { !slowDisks.contains($0) } + all.filter(slowDisks.contains)
   }
 
-  /// Steps down in favour of the most up-to-date voter. Call it when the shell can no longer serve
+  /// Steps down in favour of the first of the `heirs`. Call it when the shell can no longer serve
   /// as leader.
   public mutating func abdicate(into effects: inout [Effect]) {
     guard role == .leader else { return }
@@ -180,7 +180,7 @@ extension Paxos {
     checkInvariants()
   }
 
-  /// Sends TimeoutNow to the most up-to-date voter and steps down, for example when the disk has
+  /// Sends TimeoutNow to the first of the `heirs` and steps down, for example when the disk has
   /// stalled.
   mutating func abdicate() {
     if let successor = heirs.first { send(.stand(promised), to: successor) }
