@@ -97,6 +97,15 @@ import Testing
     }
   }
 
+  @Test func aStopWaitsForTheBackgroundCheck() async throws {
+    try await skipTheSample(of: SlowShopper.self)
+    try await run(SlowShopper.self) { _ in
+      try await waitUntil { SlowShopper.isDecoding.load(ordering: .relaxed) }
+    }
+    let isDecoding = SlowShopper.isDecoding.load(ordering: .relaxed)
+    #expect(!isDecoding)
+  }
+
   @Test func theVersionWaitsUntilEveryStateIsReadable() async throws {
     try await run(FirstShopper.self) { cluster in
       for key in 1..<10 { try await cluster.delete(FirstShopper.self, "\(key)") }

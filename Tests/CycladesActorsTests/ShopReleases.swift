@@ -114,6 +114,22 @@ distributed actor CountingShopper: DurableActor {
   distributed func read() -> Int { state }
 }
 
+/// Takes a second to decode a state in the background check.
+distributed actor SlowShopper: DurableActor {
+  typealias ActorSystem = ActorCluster
+  static let isDecoding = Atomic(false)
+  static let typeName = "Shopper"
+  static let stateCodec = StateCodec<Int>.codable().migrating(from: FirstShopper.State.self) { _ in
+    isDecoding.store(true, ordering: .relaxed)
+    Thread.sleep(forTimeInterval: 1)
+    isDecoding.store(false, ordering: .relaxed)
+    return 0
+  }
+  var state = 0
+
+  distributed func read() -> Int { state }
+}
+
 /// Has renamed `pay(_:)`.
 distributed actor OldPurse: DurableActor {
   typealias ActorSystem = ActorCluster

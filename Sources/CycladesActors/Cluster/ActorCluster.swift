@@ -48,7 +48,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   let memoryBudget: Int
   private let memory: MemoryLimit?
   private let alarms = StorageBudget.Alarms()
-  /// Ends when every caller has been told of the stop.
+  /// Ends when every caller has been told of the stop, and the release check has ended.
   private let lifetime: Task<Void, Never>?
 
   init(
@@ -75,6 +75,8 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
         await finished()
         scans?.cancel()
         for runtime in runtimes { runtime.abandon() }
+        // A scan reads and writes the data folder, which the caller of `stop` may move or reopen.
+        await scans?.value
       }
     }
     let draining = Lock<Set<UInt32>>([])

@@ -64,18 +64,20 @@ final class ReleaseCheck: Sendable {
     ReplicaScan(shard: shard, runtime: runtimes[Int(shard) % runtimes.count], reader: reader)
   }
 
-  private func replicas() async -> [Replica] {
+  /// `nil` once a reactor has ended, because the replicas of the others must not count as all.
+  private func replicas() async -> [Replica]? {
     var all: [Replica] = []
     for (index, runtime) in runtimes.enumerated() {
       let shards = stride(from: index, to: options.shards, by: runtimes.count).map(UInt32.init)
-      all +=
-        await runtime.call { runtime in
-          shards.compactMap { shard in
-            runtime.access.machine(of: shard).map {
-              Replica(shard: shard, machine: ObjectIdentifier($0), appVersion: $0.appVersion)
-            }
+      let own = await runtime.call { runtime in
+        shards.compactMap { shard in
+          runtime.access.machine(of: shard).map {
+            Replica(shard: shard, machine: ObjectIdentifier($0), appVersion: $0.appVersion)
           }
-        } ?? []
+        }
+      }
+      guard let own else { return nil }
+      all += own
     }
     return all
   }
@@ -101,7 +103,7 @@ final class ReleaseCheck: Sendable {
     guard options.checksRelease, ReleaseRecord(in: directory, reader.types, options).hasRun == false
     else { return }
     let (shards, deadline) = (
-      await replicas().map(\.shard), ContinuousClock.now + Self.startWaitMax
+      await replicas()?.map(\.shard) ?? [], ContinuousClock.now + Self.startWaitMax
     )
     while shards.count(where: { !barrier(of: $0, declaredVersion: 0).isPassed }) > 0,
       .now < deadline
@@ -119,7 +121,7 @@ final class ReleaseCheck: Sendable {
     let record = ReleaseRecord(in: directory, reader.types, options)
     let hasRun = options.plantedBug == .restartIsRefused ? false : record.hasRun
     var byteCounts: [String: Int] = [:]
-    for replica in await replicas() where options.checksRelease {
+    for replica in await replicas() ?? [] where options.checksRelease {
       // Without a record, only a higher version shows that this is not the app that ran here.
       if hasRun ?? (options.appVersion <= replica.appVersion) { continue }
       let problem = await scan(of: replica.shard).firstProblemInSample(
@@ -131,7 +133,7 @@ final class ReleaseCheck: Sendable {
       )
     }
     self.record.withLock { $0 = (directory, record.hasChecked) }
-    let shards = record.hasChecked ? await replicas().map(\.shard) : []
+    let shards = record.hasChecked ? await replicas()?.map(\.shard) ?? [] : []
     checkedEarlier.withLock { $0 = Set(shards) }
     do { try record.add(hasChecked: record.hasChecked) } catch {
       // A full disk must not keep existing data from being served.
@@ -160,7 +162,7 @@ final class ReleaseCheck: Sendable {
     guard
       let (declared, now) = await runtimes[0].call({
         ($0.access.lowestDeclaredVersion, $0.reactor.now)
-      })
+      }), let replicas
     else { return }
     let held = Set(replicas.map(\.shard))
     checkedEarlier.withLock { $0.formIntersection(held) }

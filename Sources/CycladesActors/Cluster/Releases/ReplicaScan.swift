@@ -118,7 +118,7 @@ struct ReplicaScan: Sendable {
       var pages = Pages(replica: replica, type: type, skipsRuns: skipsRuns)
       while reader.types[type] != nil, !Task.isCancelled, !pages.isFinished {
         guard let page = await next(of: &pages, keyBytes: Self.pageKeyBytes) else { return false }
-        for (key, state) in page {
+        for (key, state) in page where !Task.isCancelled {
           await reader.problem(with: state, of: ActorAddress(type: type, key: key)).map(body)
         }
         await pause()
