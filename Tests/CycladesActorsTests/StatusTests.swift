@@ -27,7 +27,7 @@ struct StatusTests {
     #expect(actors.countByType == ["Clogged": 12] && actors.storedBytes > 0)
     #expect(actors.mailboxCount == 12 && actors.waitingMessages == 78)
     #expect(actors.deepestMailboxes.map(\.depth) == (3...12).reversed())
-    #expect(actors.oldestMailboxes.map(\.key) == (1...10).map(String.init))
+    #expect(actors.oldestMailboxes.map(\.key) == (1...10).map { "\($0)" })
     #expect(actors.oldestMailboxes[0].ageMilliseconds == 120_000)
     #expect(actors.oldestMailboxes.allSatisfy { $0.isFailing && $0.method == "refuse()" })
     #expect(status.problems.count == 1 && memory.cluster.isReady)

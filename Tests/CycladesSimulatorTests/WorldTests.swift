@@ -197,9 +197,10 @@ struct WorldTests {
     try write()
     pair.world.setDisk(of: 0, .stalled)
     try write()
-    #expect(completion.results == [-Int(ENOSPC), -Int(EIO)])
+    let failures: [Int] = [-Int(ENOSPC), -Int(EIO)]
+    #expect(completion.results == failures)
     pair.world.setDisk(of: 0, .well)
     try pair.run(for: .milliseconds(50))
-    #expect(completion.results == [-Int(ENOSPC), -Int(EIO), 8])
+    #expect(completion.results == failures + [8])
   }
 }

@@ -202,6 +202,7 @@ struct ValueDecoder {
     }
     // Nine characters of six bits, followed by ten bits of version.
     let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
-    return String((0..<9).map { alphabet[Int((id >> (58 - 6 * $0)) & 63)] })
+    let shifts: StrideThrough<Int> = stride(from: 58, through: 10, by: -6)
+    return String(shifts.map { alphabet[Int((id >> $0) & 63)] })
   }
 }

@@ -12,9 +12,10 @@ extension ServerTests {
         let reader = try cluster.client(of: 2)
         #expect(try reader.ask("RPUSH", "jobs", "only") == .integer(1))
         // More than a connection's window, with commands that wait for those before them.
-        let blocks = (0..<150).flatMap { number in
-          [["MULTI"], ["SET", "key\(number)", "1"], ["EXEC"]]
-            + (number % 50 == 0 ? [["RENAME", "key\(number)", "moved\(number)"]] : [])
+        var blocks: [[String]] = []
+        for number in 0..<150 {
+          blocks += [["MULTI"], ["SET", "key\(number)", "1"], ["EXEC"]]
+          if number % 50 == 0 { blocks.append(["RENAME", "key\(number)", "moved\(number)"]) }
         }
         try cluster.client(of: 1).send(
           pipeline: blocks + [["SET", "last", "1"], ["BLPOP", "jobs", "0"]])
