@@ -75,7 +75,7 @@ allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := actors allocations app-backups app-chart applications backup bugs cart-page chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent deploys differential elasticity engines \
-  examples fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros network nodes operating \
+  examples fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros medium-tests network nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak swift-jobs tables \
   test-bench test-runner test-tooling tutorial upgrade-test vectors zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
@@ -153,14 +153,23 @@ built-tests: setup ## Build the tests of `make test`, and install the programs t
 	@echo 'Building the tests; the first build takes a few minutes.'
 	@$(call debug,,$(TESTED) --build-tests)
 
-.PHONY: built-all-tests
-built-all-tests: setup ## Also build Tests/Slow and the examples.
+.PHONY: built-medium-tests
+built-medium-tests: setup ## Also build Tests/Medium.
 	@.ci/setup test_programs
-	@$(call debug,examples slow-tests,$(TESTED) --build-tests)
+	@$(call debug,medium-tests,$(TESTED) --build-tests)
+
+.PHONY: built-all-tests
+built-all-tests: setup ## Also build Tests/Medium, Tests/Slow and the examples.
+	@.ci/setup test_programs
+	@$(call debug,examples medium-tests slow-tests,$(TESTED) --build-tests)
 
 .PHONY: test
 test: $(if $(findstring --filter,$(ARGS)),built-all-tests,built-tests) ## Build and run the tests. ARGS="--filter NAME" selects some, also slow ones; IO=epoll avoids io_uring.
 	@$(RUN_TESTS) $(ARGS)
+
+.PHONY: medium-tests
+medium-tests: built-medium-tests ## Run Tests/Medium, which CI adds to `make test`.
+	@$(RUN_TESTS) --module Medium --batch 12 $(ARGS)
 
 .PHONY: slow-tests
 slow-tests: built-all-tests ## Run Tests/Slow, without Tests/Runner/nightly.txt.
@@ -617,13 +626,13 @@ sanitize-address sanitize-thread: sanitize-%: built-%
 	@.ci/setup test_programs
 	Tests/Sanitizers/run.sh .build/sanitize/$* $*
 
-TESTED_address := Transport SlowTransport MapReduce SlowMapReduce State
-TESTED_thread := $(TESTED_address) Actors SlowActors Replicated SlowReplicated:CallPathTests.swift \
+TESTED_address := $(foreach name,Transport MapReduce State,$(name) Medium$(name) Slow$(name))
+TESTED_thread := $(TESTED_address) Actors MediumActors SlowActors Replicated SlowReplicated:CallPathTests.swift \
   Server:ServerTests.swift,Support,Sessions/StoreClientPipelineTests.swift
 # The tests of MapReduce start the command.
 built-address built-thread: built-%: setup
 	@for product in cycladesPackageTests cyclades; do CYCLADES_TESTED='$(TESTED_$*)' \
-	  $(call debug,slow-tests,--scratch-path .build/sanitize/$* --traits TLS --sanitize=$* --product $$product); \
+	  $(call debug,medium-tests slow-tests,--scratch-path .build/sanitize/$* --traits TLS --sanitize=$* --product $$product); \
 	done
 
 BENCH_PYTHON := PYTHONPATH=Benchmarks:Benchmarks/bench-paxos:Benchmarks/suite

@@ -355,9 +355,8 @@ let package = Package(
     tests(
       "CycladesActors",
       [
-        "CycladesActorTesting", "CycladesOperations", "CycladesPaxos", "CycladesReplication",
-        "CycladesState", "CycladesSupport", "CycladesTransport", logging, metrics, metricsTestKit,
-        tracing,
+        "CycladesActorTesting", "CycladesOperations", "CycladesReplication", "CycladesState",
+        "CycladesSupport", "CycladesTransport", logging, metrics, metricsTestKit, tracing,
         inMemoryTracing,
       ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),
@@ -496,14 +495,47 @@ if extras.contains("checks") {
       ], path: "Tests/Checks", swiftSettings: swiftSettings))
 }
 
-// The tests that `make test` neither compiles nor runs. Each target uses the helpers of its twin.
+/// Tests that `make test` neither compiles nor runs. They use the helpers of its target of that name.
+func furtherTests(_ folder: String, _ name: String, _ dependencies: [Target.Dependency]) -> Target {
+  .testTarget(
+    name: "Cyclades\(folder)\(name)Tests",
+    dependencies: [.byName(name: "Cyclades\(name)Tests")] + dependencies,
+    path: "Tests/\(folder)/\(name)", swiftSettings: swiftSettings)
+}
+
+if extras.contains("medium-tests") {
+  let medium = { furtherTests("Medium", $0, $1) }
+  package.targets += [
+    medium(
+      "Actors",
+      [
+        "CycladesActorTesting", "CycladesActors", "CycladesOperations", "CycladesPaxos",
+        "CycladesReplication", "CycladesState", "CycladesSupport", "CycladesTransport", logging,
+      ]),
+    medium(
+      "Command",
+      [
+        "CycladesCommand", "CycladesPaxos", "CycladesServer", "CycladesSupport", "CycladesTools",
+        "CycladesTransport", arguments, logging,
+      ]),
+    medium(
+      "MapReduce", ["CCycladesShuffle", "CycladesMapReduce", "CycladesPaxos", "CycladesTransport"]),
+    medium("Replicated", ["CycladesReplicated"]),
+    medium("Replication", ["CycladesPaxos", "CycladesReplication", "CycladesTransport"]),
+    medium(
+      "Server",
+      [
+        "CycladesPaxos", "CycladesReplication", "CycladesServer", "CycladesStore",
+        "CycladesSupport", "CycladesTransport", logging,
+      ]),
+    medium("State", ["CycladesState"]),
+    medium("Store", ["CycladesSimulator", "CycladesStateMachine", "CycladesStore"]),
+    medium("Transport", ["CycladesTransport", logging]),
+  ]
+}
+
 if extras.contains("slow-tests") {
-  func slow(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(
-      name: "CycladesSlow\(name)Tests",
-      dependencies: [.byName(name: "Cyclades\(name)Tests")] + dependencies,
-      path: "Tests/Slow/" + name, swiftSettings: swiftSettings)
-  }
+  let slow = { furtherTests("Slow", $0, $1) }
   package.targets += [
     slow(
       "Actors",

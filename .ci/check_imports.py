@@ -14,7 +14,7 @@ from manifest import Manifest, Target
 # Modules that come with the toolchain and need no declaration.
 TOOLCHAIN = {"Darwin", "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Distributed", "Synchronization", "Testing"}
 # The examples are checked in their own package.
-EXTRAS = "benchmarks checks slow-tests"
+EXTRAS = "benchmarks checks medium-tests slow-tests"
 
 IMPORT = re.compile(
     r"^\s*(?:@\w+(?:\(\w+\))?\s+)*(?:(?:public|package|internal|fileprivate|private)\s+)?"

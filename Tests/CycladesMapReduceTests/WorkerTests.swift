@@ -18,14 +18,14 @@ struct WorkerTests {
   private let launch = WorkerLaunch(program: program, arguments: ["mapreduce", "worker"])
 
   /// Text of a few megabytes, so that something can happen midway.
-  private func text(_ folder: TemporaryFolder) throws -> String {
+  func text(_ folder: TemporaryFolder) throws -> String {
     _ = try shell(
       "for i in 1 2 3 4 5 6 7 8; do cat /usr/share/common-licenses/*; done > '\(folder.file("text"))'"
     )
     return folder.file("text")
   }
 
-  private func configuration(_ folder: TemporaryFolder, workers: Int) throws -> JobConfiguration {
+  func configuration(_ folder: TemporaryFolder, workers: Int) throws -> JobConfiguration {
     var configuration = JobConfiguration(
       job: "wordcount", inputs: [try text(folder)], output: folder.file("out"))
     configuration.workers = workers
@@ -34,7 +34,7 @@ struct WorkerTests {
     return configuration
   }
 
-  private func run(_ configuration: JobConfiguration) throws -> (
+  func run(_ configuration: JobConfiguration) throws -> (
     parts: [UInt8], summary: JobSummary
   ) {
     let summary = try MapReduce.run(
@@ -45,25 +45,6 @@ struct WorkerTests {
         "ls -A '\(configuration.output)' | grep -c -v -E '^(part-[0-9]+|MANIFEST|_SUCCESS)$'")
         == Array("0\n".utf8))
     return (parts, summary)
-  }
-
-  @Test("one process, one worker and many give the same bytes")
-  func sameBytes() throws {
-    let folder = try TemporaryFolder()
-    let expected = try run(configuration(folder, workers: 0))
-    #expect(try outputLines(folder.file("out")) == coreutilsWordCount("'\(folder.file("text"))'"))
-    for workers in [1, 2, 3] {
-      var configuration = try configuration(folder, workers: workers)
-      // On a busy machine a worker may be slow, or silent.
-      configuration.backups = false
-      configuration.timeout = .seconds(60)
-      let result = try run(configuration)
-      #expect(result.parts == expected.parts)
-      #expect(result.summary.mapAttempts == result.summary.mapTasks)
-      #expect(result.summary.pairs == expected.summary.pairs)
-      // In one process a thread folds the pairs of all its splits before it writes any.
-      #expect(result.summary.shuffledBytes >= expected.summary.shuffledBytes)
-    }
   }
 
   @Test("a program that does not look whether it is a worker starts none of its own")
@@ -87,25 +68,6 @@ struct WorkerTests {
       ($0 as? MapReduceError)?.code == .usage && "\($0)".contains("MapReduceWorker.runIfAsked")
     }
     #expect(Files.names(in: folder.path) == ["text"])
-  }
-
-  @Test("a worker killed at any point changes nothing", arguments: [1, 9, 18, 19])
-  func killed(mapsDone: Int) throws {
-    let folder = try TemporaryFolder()
-    var configuration = try configuration(folder, workers: 0)
-    let expected = try run(configuration)
-    configuration.workers = 2
-    configuration.disturbances = [
-      Disturbance(worker: 1, mapsDone: min(mapsDone, expected.summary.mapTasks), signal: SIGKILL)
-    ]
-    // On a busy machine the first worker may be done before the second one has joined.
-    var lost = 0
-    for _ in 0..<5 where lost == 0 {
-      let result = try run(configuration)
-      #expect(result.parts == expected.parts)
-      lost = result.summary.workersLost
-    }
-    #expect(lost == 1)
   }
 
   @Test("all first workers killed one after the other change nothing")

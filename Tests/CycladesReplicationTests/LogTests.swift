@@ -8,12 +8,12 @@ import Testing
 
 @Suite("Log", .serialized, .timeLimit(.minutes(2)))
 struct LogTests {
-  private let fixture = LogFixture()
+  let fixture = LogFixture()
   private var path: String { fixture.path }
   private var tenWrites: [LogFixture.Batch] { fixture.tenWrites }
 
-  private func open() throws -> DataFolder { try fixture.open() }
-  private func recover() throws -> RecoveredLog { try fixture.recover() }
+  func open() throws -> DataFolder { try fixture.open() }
+  func recover() throws -> RecoveredLog { try fixture.recover() }
   private func recover(behind snapshot: Slot) throws -> RecoveredLog {
     try fixture.recover(snapshots: [snapshot, 0])
   }
@@ -22,7 +22,7 @@ struct LogTests {
     try fixture.overwrite(path, content)
   }
 
-  private func write(
+  func write(
     _ batches: [LogFixture.Batch], segmentBytes: Int = 64 << 20, snapshots: [Slot] = [0, 0]
   ) throws {
     try fixture.write(batches, segmentBytes: segmentBytes, snapshots: snapshots)
@@ -243,23 +243,6 @@ struct LogTests {
     let recovered = try LogRecovery.run(data, cluster: LogWriter.cluster, snapshots: [0, 0])
     #expect(recovered.records == 0)
     for segment in recovered.segments { Files.close(segment.descriptor) }
-  }
-
-  /// Small writes go past the page cache, and zeros ahead of them through it: a page that had to do with
-  /// both would take back what is in the log.
-  @Test("zeros that are written ahead leave alone what is written meanwhile")
-  func zerosAhead() throws {
-    for _ in 0..<40 {
-      let fixture = LogFixture()
-      for slot in 1...3 as ClosedRange<Slot> {
-        try fixture.write([[(0, slot, 10)]])
-        let segment = try Files.open(fixture.segment, O_RDWR)
-        try Files.sync(segment, fixture.segment)
-        Files.evictPages(segment)
-        Files.close(segment)
-        #expect(try fixture.recover().groups[0].index.last == slot)
-      }
-    }
   }
 
   @Test("a write that the disk refuses stops the log, once")

@@ -24,7 +24,7 @@ from suites import DiscoveryError, Result, Suite, SuiteProcess, Test, discover
 # Suites that tests start as child processes. They are entry points, not tests.
 ROLES = re.compile(r"Role$")
 # Suites that only compute. They fill the processor time that the others leave while they wait for timers and disks.
-COMPUTING = re.compile(r"^Cyclades(Slow)?(Paxos|Ring|Simulator|Store)Tests")
+COMPUTING = re.compile(r"^Cyclades(Medium|Slow)?(Paxos|Ring|Simulator|Store)Tests")
 # Suites that take a minute or so. They start first, so that none of them runs alone at the end.
 LONG = re.compile(r"(Elasticity|Cluster|MemoryLimit|Ledger|CustomJob|Membership)Tests$")
 # Suites that change or measure their whole process: its environment, limits, memory or metrics.

@@ -7,12 +7,12 @@ sanitizer=$2
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/../.."
 
-filter='^Cyclades(Slow)?(Transport|MapReduce|State)Tests'
+filter='^Cyclades(Medium|Slow)?(Transport|MapReduce|State)Tests'
 if [[ $sanitizer == thread ]]; then
   # The paths on which tasks, reactors and encoding threads meet.
   filter+="|CallPathTests|LargeStateTests|StoreClientPipelineTests"
   # The searches among seeds would take too long.
-  filter+='|^Cyclades(Slow)?ActorsTests\.(?!\w*(Simulation|Nightly))'
+  filter+='|^Cyclades(Medium|Slow)?ActorsTests\.(?!\w*(Simulation|Nightly))'
 fi
 
 # A test has workers trap. The runtime then reads what is around their stacks, to print them, which

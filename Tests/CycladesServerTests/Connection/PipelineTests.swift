@@ -59,16 +59,6 @@ extension ServerTests {
       }
     }
 
-    @Test("that holds as long as there is room for what it is answered")
-    func sentBeforeReadingMuch() throws {
-      let server = try FakeServer()
-      defer { server.stop() }
-      let client = try server.client()
-      let value = String(repeating: "v", count: 1 << 20)
-      try client.send(pipeline: Array(repeating: ["ECHO", value], count: 135))
-      for _ in 0..<135 { #expect(try client.read().text?.utf8.count == 1 << 20) }
-    }
-
     @Test("a client may take its time to read long last replies", arguments: [true, false])
     func lastReplies(quits: Bool) throws {
       let server = try FakeServer { $0.reactor.flushTimeout = .seconds(1) }

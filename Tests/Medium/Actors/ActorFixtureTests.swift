@@ -1,0 +1,100 @@
+import CycladesActors
+import CycladesSupport
+import Foundation
+import Logging
+import Testing
+
+@testable import CycladesActorsTests
+
+/// Opens the folders that earlier releases wrote with Tests/Upgrade/AppFixtures/main.swift. The
+/// stopped cluster has everything in snapshots; the killed one has most shards only in its logs.
+@Suite(.timeLimit(.minutes(5))) struct ActorFixtureTests {
+  private static let releases = ["06f5d56c", "35782ebf"]
+  private static let clusters = ["stopped-actors", "killed-actors"]
+
+  @Test(arguments: releases, clusters)
+  func statesTimersAndMessagesSurvive(release: String, name: String) async throws {
+    try await openTwice(name, of: release) { cluster, _ in
+      for key in FixtureDiary.keys {
+        let lines = try await lines(of: key, in: cluster, atLeast: 5)
+        #expect(lines.count == 5)
+        #expect(lines.filter { $0 != "timer" } == [key, "relayed", "pending 1", "pending 2"])
+      }
+      let lines = try await lines(of: "blocked", in: cluster, atLeast: 3)
+      #expect(lines.count == 3)
+      #expect(lines.filter { $0 != "waiting timer" } == ["waiting 1", "waiting 2"])
+      #expect(try await cluster.actor(FixtureDiary.self, "deleted").lines() == [])
+    }
+  }
+
+  @Test(arguments: releases.prefix(1), clusters)
+  func aStateThatItsReleaseCouldNotReadOpens(release: String, name: String) async throws {
+    try await openTwice(name, of: release) { cluster, round in
+      let cents = try await cluster.actor(FixtureCart.self, "cart").add(4 + round)
+      #expect(cents == Array(1...4 + round))
+    }
+  }
+
+  @Test(arguments: releases.dropFirst(), [false, true])
+  func collectionsKeysAndSetAsideMessagesSurvive(release: String, restores: Bool) async throws {
+    try await openTwice("rooms", of: release, FixtureRoom.options, restores: restores) {
+      cluster, round in
+      let lobby = cluster.actor(FixtureRoom.self, "lobby")
+      for (key, first) in ["3": 2, "12": 6] {
+        let repeated = try await cluster.withIdempotencyKey(key) {
+          try await lobby.post("again", by: "another")
+        }
+        #expect(repeated == first)
+      }
+      #expect(try await lobby.lines() == (8...12).map { "line \($0 + round)" })
+      #expect(try await lobby.post("line 13", by: "author 1") == 7 + round)
+      let setAside = try await cluster.setAsideMessages()
+      #expect(try setAside.map { try $0.argument(at: 0, as: String.self) } == ["refused"])
+    }
+  }
+
+  private func lines(of key: String, in cluster: ActorCluster, atLeast count: Int) async throws
+    -> [String]
+  {
+    while true {
+      let lines = try await cluster.actor(FixtureDiary.self, key).lines()
+      if lines.count >= count { return lines }
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+
+  /// The second start reads what this release has added to the old folders.
+  private func openTwice(
+    _ name: String, of release: String, _ options: ActorOptions = FixtureDiary.options,
+    restores: Bool = false, _ body: (ActorCluster, _ round: Int) async throws -> Void
+  ) async throws {
+    let folder = NSTemporaryDirectory() + "cyclades-fixture-\(UUID())"
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: folder) }
+    let archive = URL(filePath: #filePath).appending(
+      path: "../../../Fixtures/Apps/\(release).tar.xz")
+    let tar = try Process.run(
+      URL(filePath: "/usr/bin/env"),
+      arguments: ["tar", "-C", folder, "-xJf", archive.standardized.path, "./\(name)"])
+    tar.waitUntilExit()
+    try #require(tar.terminationStatus == 0)
+
+    let ids: [NodeID] = [1, 2, 3]
+    let addresses = try freePorts(3).map { "127.0.0.1:\($0)" }
+    for round in 0..<2 {
+      var nodes: [ActorCluster] = []
+      for id in ids {
+        var configuration = ReplicatedConfiguration(
+          cluster: name, node: id, peers: Dictionary(uniqueKeysWithValues: zip(ids, addresses)),
+          directory: "\(folder)/\(restores ? "restored" : name)/\(id)")
+        configuration.logger.logLevel = .error
+        nodes.append(
+          try await .start(
+            configuration, actors: [FixtureDiary.self, FixtureCart.self, FixtureRoom.self],
+            options: options, restoringFrom: restores ? "\(folder)/\(name)/backup" : nil))
+      }
+      try await body(nodes[round], round)
+      for node in nodes { await node.stop() }
+    }
+  }
+}
