@@ -6,6 +6,8 @@ struct TransferProgress {
   private struct Source {
     /// When the latest request that it has answered was sent.
     var answeredAskAt: UInt64 = 0
+    /// How long its last answer took.
+    var latency: UInt64 = 0
     /// When its last whole frame arrived, or its incomplete frame was last seen to grow.
     var progressAt: UInt64 = 0
     var partialBytes = 0
@@ -19,17 +21,23 @@ struct TransferProgress {
   /// been answered. The arrival of earlier answers shows nothing, because a slow link queues them.
   private static let overtakenMax: UInt64 = 10_000_000_000
 
+  /// Heartbeats queue behind a slow answer, and the next answer behind them. It may therefore take half
+  /// of that answer's time to begin, up to this.
+  private static let queuedMax: UInt64 = 2_000_000_000
+
   init(timeout: UInt64) { self.timeout = timeout }
 
   mutating func noteFrame(from peer: NodeID, now: UInt64) {
-    sources[peer] = Source(answeredAskAt: sources[peer]?.answeredAskAt ?? 0, progressAt: now)
+    sources[peer, default: Source()].progressAt = now
+    sources[peer]?.partialBytes = 0
   }
 
-  /// Records that a frame answered the request that was sent at `askedAt`.
+  /// Records that the last frame answered the request that was sent at `askedAt`.
   mutating func noteAnswer(from peer: NodeID, askedAt: UInt64) {
-    if let known = sources[peer]?.answeredAskAt, askedAt > known {
-      sources[peer]?.answeredAskAt = askedAt
-    }
+    guard var source = sources[peer] else { return }
+    source.answeredAskAt = max(source.answeredAskAt, askedAt)
+    source.latency = max(source.progressAt, askedAt) - askedAt
+    sources[peer] = source
   }
 
   /// Whether a peer's lane has delivered bytes within the timeout.
@@ -53,7 +61,8 @@ struct TransferProgress {
   ) -> Bool {
     var source = sources[peer] ?? Source()
     if source.answeredAskAt > askedAt + Self.overtakenMax { return true }
-    if now < max(askedAt, source.progressAt) + quietMax { return false }
+    let quiet = max(quietMax, min(source.latency / 2, Self.queuedMax))
+    if now < max(askedAt, source.progressAt) + quiet { return false }
     let partial = partialBytes()
     if partial == 0 { return true }
     if partial == source.partialBytes { return now >= source.progressAt + timeout }

@@ -199,6 +199,23 @@ struct TransferTests {
     #expect([4, 6, 20, 4].map(isOverdue) == [false, false, true, true])
   }
 
+  @Test(
+    "after a slow answer, the next has longer to begin",
+    arguments: [(10, 500), (3000, 1500), (60_000, 2000)] as [(UInt64, UInt64)])
+  func queuedBehindHeartbeats(latency: UInt64, wait: UInt64) {
+    let millisecond: UInt64 = 1_000_000
+    var progress = TransferProgress(timeout: 1000 * millisecond)
+    progress.noteFrame(from: 1, now: latency * millisecond)
+    progress.noteAnswer(from: 1, askedAt: 0)
+    let verdicts = [wait - 1, wait].map { quiet in
+      progress.isOverdue(
+        askedAt: latency * millisecond, from: 1, quietMax: 500 * millisecond,
+        now: (latency + quiet) * millisecond
+      ) { 0 }
+    }
+    #expect(verdicts == [false, true])
+  }
+
   @Test("the credit of a fetch follows the link's speed")
   func credit() {
     let millisecond: UInt64 = 1_000_000
