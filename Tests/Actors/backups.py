@@ -194,7 +194,7 @@ class BackupTest(unittest.TestCase):
             bank.do(victim or 4, "load")
             self.await_mark(archiver)
         time.sleep(8)
-        # The first copy may start over, because a new cluster is still spreading its leaders. The faults come after it.
+        # The first copy starts over if a leader changes meanwhile. The faults come after it.
         log = archiver.log.read_text()
         self.assertNotIn('"gap"', log[log.index('"restorable"') :])
         lost_at = time.time()

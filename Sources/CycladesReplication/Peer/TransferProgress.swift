@@ -23,7 +23,7 @@ struct TransferProgress {
 
   /// Heartbeats queue behind a slow answer, and the next answer behind them. It may therefore take half
   /// of that answer's time to begin, up to this.
-  private static let queuedMax: UInt64 = 2_000_000_000
+  private static let queueingDelayMax: UInt64 = 2_000_000_000
 
   init(timeout: UInt64) { self.timeout = timeout }
 
@@ -61,7 +61,7 @@ struct TransferProgress {
   ) -> Bool {
     var source = sources[peer] ?? Source()
     if source.answeredAskAt > askedAt + Self.overtakenMax { return true }
-    let quiet = max(quietMax, min(source.latency / 2, Self.queuedMax))
+    let quiet = max(quietMax, min(source.latency / 2, Self.queueingDelayMax))
     if now < max(askedAt, source.progressAt) + quiet { return false }
     let partial = partialBytes()
     if partial == 0 { return true }

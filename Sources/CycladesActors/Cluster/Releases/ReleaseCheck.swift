@@ -121,7 +121,9 @@ final class ReleaseCheck: Sendable {
     let record = ReleaseRecord(in: directory, reader.types, options)
     let hasRun = options.plantedBug == .restartIsRefused ? false : record.hasRun
     var byteCounts: [String: Int] = [:]
-    for replica in await replicas() ?? [] where options.checksRelease {
+    // A node that has stopped meanwhile must not record a release whose sample it has not read.
+    guard let replicas = await replicas() else { return }
+    for replica in replicas where options.checksRelease {
       // Without a record, only a higher version shows that this is not the app that ran here.
       if hasRun ?? (options.appVersion <= replica.appVersion) { continue }
       let problem = await scan(of: replica.shard).firstProblemInSample(
@@ -133,7 +135,7 @@ final class ReleaseCheck: Sendable {
       )
     }
     self.record.withLock { $0 = (directory, record.hasChecked) }
-    let shards = record.hasChecked ? await replicas()?.map(\.shard) ?? [] : []
+    let shards = record.hasChecked ? replicas.map(\.shard) : []
     checkedEarlier.withLock { $0 = Set(shards) }
     do { try record.add(hasChecked: record.hasChecked) } catch {
       // A full disk must not keep existing data from being served.
