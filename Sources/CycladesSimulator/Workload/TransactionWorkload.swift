@@ -64,7 +64,11 @@ package final class TransactionWorkload: Workload {
 
   package func opened(_ client: PipelineClient) { client.number = nextNumber() }
 
-  package func fail(_ message: String) { failure = failure ?? message }
+  /// The run reports a failure only when it ends, so the trace shows when it happened.
+  package func fail(_ message: String) {
+    trace?("the workload fails: \(message)")
+    failure = failure ?? message
+  }
 
   func nextNumber() -> Int {
     lastNumber += 1
