@@ -16,6 +16,7 @@ extension ClusterView: TransactionHost {
     _ step: [UInt8], to shard: Int, isWrite: Bool, late: (([UInt8]) -> Void)?,
     _ done: @escaping (Outcome, [UInt8]) -> Void
   ) {
+    if isWrite { upgrades.precedeWrite(to: UInt32(shard)) }
     let context = register(late: late, done)
     isWrite
       ? host.write(UInt32(shard), context, step.rawSpan)

@@ -53,6 +53,7 @@ final class ClusterView {
   private(set) lazy var coordinator = TransactionCoordinator(
     self, id: reactor.random(), timeout: configuration.timeout, plantedBug: configuration.plantedBug
   )
+  private(set) lazy var upgrades = ShardUpgrades(self)
   /// The highest epoch of the map that this reactor has heard of, and that from which `table` comes.
   var latestEpoch: UInt64 = 0
   private var tableEpoch: UInt64?
@@ -153,6 +154,7 @@ final class ClusterView {
   func write(
     _ command: [UInt8], to group: UInt32, _ completion: @escaping InternalRequests.Completion
   ) {
+    if group != mapGroup { upgrades.precedeWrite(to: group) }
     let context = requests.register(completion)
     host.write(group, context, command.rawSpan)
   }
@@ -246,7 +248,10 @@ final class ClusterView {
 
   private func awaitMap(_ epoch: Int64, _ done: @escaping () -> Void) {
     latestEpoch = max(latestEpoch, UInt64(clamping: epoch))
-    if let map, map.epoch >= epoch { return done() }
+    if let map, map.epoch >= epoch {
+      upgrades.raise(to: map.version)
+      return done()
+    }
     reactor.schedule(after: Self.mapPollInterval) { [weak self] in self?.awaitMap(epoch, done) }
   }
 

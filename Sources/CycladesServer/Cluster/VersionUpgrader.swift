@@ -17,7 +17,7 @@ protocol WriteGate: AnyObject {
 ///    peers follow: each records the version in its data folder and refuses older builds from then
 ///    on.
 /// 2. When all nodes require it, the leader commits it to the map.
-/// 3. Each shard gets an entry that switches it to the map's version.
+/// 3. Each shard gets an entry that switches it to the map's version; see also ``ShardUpgrades``.
 ///
 /// So no build that does not know the entries of steps 2 and 3 can ever read them. Every step is
 /// idempotent, and another leader goes on from any of them.
@@ -97,8 +97,6 @@ final class VersionUpgrader {
           "cluster version raised", metadata: ["version": "\(map.version.rawValue)"])
       }
       mapVersion = map.version
-      // A node's writes to a shard are applied in order, so its later commands follow the
-      // upgrade.
       upgradeShards(to: map.version, includingOthers: hasRisen && (leadsMap || !map.isLarge))
       if hasRisen, isHoldingWrites { gate.endHold(for: Self.holdID) }
       if map.version.has(.recordedVersion) { foundedAt = nil }
@@ -161,7 +159,7 @@ final class VersionUpgrader {
     }
     host.require(version: version)
     if nodes.allSatisfy({ $0.requiredVersion >= version }) {
-      submit(Array("version \(version)".utf8), to: mapGroup)
+      unlessRecent(mapGroup) { cluster.rebalancer?.submit("version \(version)") }
     }
     return true
   }
@@ -169,19 +167,21 @@ final class VersionUpgrader {
   /// Takes step 3 for the shards that this reactor leads, or for all of them at once.
   private func upgradeShards(to version: ClusterVersion, includingOthers: Bool) {
     guard version.has(.recordedVersion) else { return }
+    cluster.upgrades.raise(to: version)
+    cluster.upgrades.inspectReplicas()
     let groups = includingOthers ? Array(0..<host.groupCount) : host.held
     for group in groups.map(UInt32.init) where group != mapGroup {
       let isBehind =
         host.leader(of: group) == cluster.id
         && host.shard(group)?.clusterVersion ?? version < version
-      if includingOthers || isBehind { submit(PackedCommand.upgrade(to: version), to: group) }
+      if includingOthers || isBehind { unlessRecent(group) { cluster.upgrades.submit(to: group) } }
     }
   }
 
-  private func submit(_ command: [UInt8], to group: UInt32) {
+  private func unlessRecent(_ group: UInt32, _ submit: () -> Void) {
     let now = cluster.reactor.now
     guard retryAt[group] ?? now <= now else { return }
     retryAt[group] = now + Self.retryInterval
-    cluster.host.write(group, .ignored, command.rawSpan)
+    submit()
   }
 }

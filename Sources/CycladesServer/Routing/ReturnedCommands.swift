@@ -66,6 +66,7 @@ final class ReturnedCommands {
     if command.avoidsLog {
       cluster.host.read(UInt32(owner), context, command.packed.rawSpan)
     } else {
+      cluster.upgrades.precedeWrite(to: UInt32(owner))
       cluster.host.write(UInt32(owner), context, command.packed.rawSpan)
     }
     return true

@@ -13,6 +13,7 @@ final class Router {
   let sequencer: CommandSequencer
   private let cluster: ClusterView
   private let host: any ShardHost
+  private let upgrades: ShardUpgrades
   private let clients: Clients
   private let admission: Admission
   private var handovers = Handovers()
@@ -27,6 +28,7 @@ final class Router {
     self.admission = admission
     cluster = clients.cluster
     host = cluster.host
+    upgrades = cluster.upgrades
     tagBase = cluster.reactor.random()
     sequencer = CommandSequencer(clients)
     returned = ReturnedCommands(cluster, statistics: clients.statistics, sequencer: sequencer)
@@ -253,6 +255,7 @@ final class Router {
     }
     client.began(pending)
     let context = id.context(of: client.connection)
+    if isWrite { upgrades.precedeWrite(to: group) }
     host.submit(
       command, arguments, version, to: group, isWrite: isWrite, tag: tag(for: client, in: group),
       context)
@@ -341,6 +344,7 @@ final class Router {
     guard case .shard(let group) = pending.destination else {
       return sequencer.append(bytes, context, of: client)
     }
+    if pending.isWrite { upgrades.precedeWrite(to: group) }
     host.submit(
       bytes, to: group, isWrite: pending.isWrite, tag: tag(for: client, in: group), context)
   }
@@ -351,6 +355,10 @@ final class Router {
   func usesLog(_ kind: ProgramOrder.Kind, to destination: Destination, for client: ClientConnection)
     -> Bool?
   {
+    var kind = kind
+    if kind == .read, case .shard(let group) = destination, upgrades.logsReads(of: group) {
+      kind = .write
+    }
     let path = client.order.path(
       for: destination, kind, isStrict: !cluster.isUnsharded && client.hasStrictOrder)
     guard path == .hold else { return path == .write }

@@ -27,6 +27,10 @@ class FakeHost: ShardHost {
     var isLate = false
     /// The cluster version of the shards.
     var version = ClusterVersion.v1
+    /// Whether the node has a cluster map, which is as the cluster was founded.
+    var hasMap = false
+    /// Called before the node serves.
+    var prepare: @Sendable (ClusterView) -> Void = { _ in }
   }
 
   weak var delegate: (any ReplicaHostDelegate)?
@@ -220,8 +224,12 @@ final class FakeServer {
         script.whileOpening()
         let machines = (0..<settings.shards).map { settings.makeShard($0) }
         for machine in machines { machine.slowLog = slowLog }
-        return FakeHost(script, machines, reactor)
+        guard script.hasMap else { return FakeHost(script, machines, reactor) }
+        let host = LeadingHost(script, machines, reactor)
+        host.map = ClusterMap(founders: [1, 2], shardCount: settings.shards)
+        return host
       }
+      script.prepare(node.cluster)
       try node.start()
       held.ports = (node.addresses.cluster.port, node.addresses.plain.port)
       held.node = node

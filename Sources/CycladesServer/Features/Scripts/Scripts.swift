@@ -24,6 +24,8 @@ final class Scripts {
   private var librarySources: [String: ScriptSource] = [:]
   /// Whether the cluster map was read since the start, or that was tried.
   private var hasReadMap: Bool
+  /// Whether the last try failed.
+  private var isMapUnreadable = false
 
   private static let eval = Command.all.first { $0.name == "eval" }!
   private static let readOnlyEval = Command.all.first { $0.name == "eval_ro" }!
@@ -91,12 +93,15 @@ final class Scripts {
     return withSource(call, arguments, for: client) { router.route($0, $1, for: client) }
   }
 
-  /// Refuses a script on a node that has no cluster map yet, because it would run by the rules of an old
-  /// cluster version. Returns whether it did.
+  /// Whether this node's copy of the map may be too old to show that the cluster has version 5.
+  private var doubtsVersion: Bool {
+    !cluster.hasTransactions && cluster.isOneKeyspace && cluster.rebalancer != nil
+  }
+
+  /// Refuses a script on a node that could not read the cluster map, if it might run by the rules of an
+  /// old cluster version. Returns whether it did.
   func refusesWithoutMap(_ client: ClientConnection) -> Bool {
-    guard !sendsContext, cluster.rebalancer != nil, cluster.map == nil, cluster.isOneKeyspace else {
-      return false
-    }
+    guard !sendsContext, doubtsVersion, isMapUnreadable || cluster.map == nil else { return false }
     client.reject { Refusals.noLeader(&$0) }
     return true
   }
@@ -240,7 +245,7 @@ final class Scripts {
   /// Pauses a script command while the cluster map is read, or other nodes are asked for its script.
   /// Returns whether it paused.
   func pausesForLookup(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
-    var needsMap = !hasReadMap
+    var needsMap = !hasReadMap || doubtsVersion
     var missing: [String] = []
     if Self.isFunctionCall(arguments) {
       if cluster.rebalancer != nil, libraries?.find(arguments.string(1)) == nil { needsMap = true }
@@ -251,8 +256,9 @@ final class Scripts {
       let next =
         missing.isEmpty ? done : { [directory, missing] in directory.lookUp(missing, done) }
       guard needsMap else { return next() }
-      cluster.refreshMap { [weak self] in
+      cluster.readMap { [weak self] outcome in
         self?.hasReadMap = true
+        self?.isMapUnreadable = outcome != .done
         next()
       }
     }
