@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesReplication
 import CycladesServer
 import CycladesTransport
 
@@ -116,7 +117,9 @@ extension NodeCluster {
     crash(index, isSilent: random.chance(500), outage: .seconds(3600))
     for _ in 0..<4 { write(count, of: valueBytes, on: others) }
     drive(until: world.now + .seconds(1))
-    let rate = 80_000 << random.index(below: 4)
+    // The node may wait for two snapshots, at one disk write a part. With parts below 2 KiB that takes
+    // up to 24 s, and only the fastest link carries the data in the time that is left.
+    let rate = 80_000 << max(random.index(below: 4), swarm.knobs.snapshotPartBytes < 2048 ? 3 : 0)
     note("node \(index + 1) returns on links of \(rate) bytes a second")
     limitLinks(to: index, rate)
     func sentBytes() -> Int { others.reduce(0) { $0 + world.sentBytes(from: $1, to: index) } }
