@@ -11,7 +11,7 @@ public final class JobCancellation: Sendable {
   public var isCancelled: Bool { cancelled.load(ordering: .acquiring) }
 
   /// Ends the job within a fraction of a second; its `run` throws
-  /// `MapReduceError.Code.cancelled`. Later calls do nothing.
+  /// `MapReduceError.Code.cancelled`, unless it is already committing its output. Later calls do nothing.
   public func cancel() { cancelled.store(true, ordering: .releasing) }
 
   package func check() throws {

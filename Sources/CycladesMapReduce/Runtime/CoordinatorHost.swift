@@ -120,6 +120,8 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
   }
 
   func publish(partition: Int, attempt: Int) {
+    // A short job would end before the next tick.
+    if cancellation.isCancelled { return runner.step(.stopped(JobCancellation.error)) }
     do {
       try folder.publish(partition: partition, attempt: attempt)
       runner.step(.published(partition: partition))

@@ -94,10 +94,12 @@ import Synchronization
     }
     defer { state.withLock { $0.outputs = [] } }
     if let failure = state.withLock({ $0.failure }) { throw failure }
+    report(progress)
+    // Nothing is committed yet. For a short job, that was the only report.
+    try cancellation.check()
     try job.store?.write(all: state.withLock { $0.kept.compactMap(\.self) }) {
       try cancellation.check()
     }
-    report(progress)
     return try finish()
   }
 

@@ -124,6 +124,19 @@ struct ParallelTests {
     #expect(cancellation.isCancelled && Files.names(in: folder.path) == ["in", "seen"])
   }
 
+  @Test("a job on threads is cancelled even at its last report", arguments: [1, 2])
+  func cancelledAtEnd(threads: Int) throws {
+    let folder = try TemporaryFolder()
+    var configuration = try configuration(folder, quorum: 1)
+    configuration.threads = threads
+    let cancellation = JobCancellation()
+    #expect {
+      try MapReduce.run(configuration, jobs: customJobs, logger: quiet, cancellation: cancellation)
+      { if $0.reducesDone == $0.reduces { cancellation.cancel() } }
+    } throws: { ($0 as? MapReduceError)?.code == .cancelled }
+    #expect(Files.names(in: folder.path) == ["in", "seen"])
+  }
+
   @Test("a task waits for a job, and its cancellation is the job's")
   func waitingTask() async throws {
     let folder = try TemporaryFolder()
