@@ -6,8 +6,8 @@ import CycladesReplication
 extension ActorCluster {
   /// Whether this node should get requests, as `/readyz` reports it. Reading it never waits.
   ///
-  /// It becomes true when the node has caught up and votes in all its groups. It is false while one
-  /// of them has no leader or quorum, after the node's removal, and from the beginning of a stop.
+  /// It becomes true when the node has caught up and votes in all its groups. It is false while none
+  /// of them has a leader and a quorum, after the node's removal, and from the beginning of a stop.
   /// A client is ready while it is connected to a node.
   public var isReady: Bool {
     if let client { return client.link.isConnected }

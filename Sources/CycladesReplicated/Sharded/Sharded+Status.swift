@@ -8,8 +8,8 @@ import CycladesTransport
 extension Sharded {
   /// Whether this node should get requests, as `/readyz` reports it. Reading it never waits.
   ///
-  /// It becomes true when the node has caught up and votes in all its groups. It is false while one
-  /// of them has no leader or quorum, after the node's removal, and from the beginning of a stop.
+  /// It becomes true when the node has caught up and votes in all its groups. It is false while none
+  /// of them has a leader and a quorum, after the node's removal, and from the beginning of a stop.
   public var isReady: Bool { monitor.isReady }
 
   /// The nodes, shards, lag, waits and problems of the cluster. Name the type to select this overload:
