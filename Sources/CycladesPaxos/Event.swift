@@ -5,9 +5,10 @@ public enum Event {
   /// The core has no other clock. It expects a tick at least every half heartbeat interval.
   case tick(now: UInt64)
   /// The shell has no work for the replica, and its failure detector considers the nodes in
-  /// `present` alive. The group quiesces if it has no work of its own either.
+  /// `present` alive. The group quiesces if they give it a quorum and it has no work of its own.
   ///
   /// A replica that `isQuiet` needs no ticks, but the shell must report nodes that fall `silent`.
+  /// Its failure detector must count a `quiesce` message as a heartbeat of the sender.
   case idle(present: [NodeID])
   /// The failure detector has heard nothing from a node for an election timeout. Wakes a quiescent
   /// replica that depends on the node.

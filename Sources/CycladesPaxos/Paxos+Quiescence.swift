@@ -19,7 +19,7 @@ extension Paxos {
   /// Quiesces, and asks the followers to do so, if the group is idle.
   mutating func idle(present: [NodeID]) {
     guard role == .leader, !isQuiet, isIdle, present.allSatisfy(isUpToDate),
-      !shouldTransfer(to: present)
+      !shouldTransfer(to: present), isQuorumPresent(present)
     else { return }
     for index in peers.indices where index != own {
       send(.quiesce(promised, commit: commit), to: peers[index].member.id)
@@ -37,6 +37,12 @@ extension Paxos {
       && reads.isEmpty && proposer.transfer == nil && proposer.unprepared == nil
       && schedule.next == nil && improvedMembership == nil
       && hearsQuorum && isAuditComplete
+  }
+
+  /// The failure detector reports each node once, and may do so before `hearsQuorum` turns false.
+  /// A leader that quiesced in between would never step down.
+  private func isQuorumPresent(_ present: [NodeID]) -> Bool {
+    isQuorum { $0.member.id == configuration.node || present.contains($0.member.id) }
   }
 
   /// Whether a live node needs nothing more from this leader.

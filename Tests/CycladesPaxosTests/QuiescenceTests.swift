@@ -52,6 +52,13 @@ import Testing
       "who comes back hears what it lacks")
   }
 
+  @Test("a leader stays awake if its quorum has timed out, although the last replies are recent")
+  func timedOutQuorum() throws {
+    var node = try idleLeader(present: [2])
+    #expect(node.step(.idle(present: [])) == [])
+    #expect(!node.core.isQuiet)
+  }
+
   @Test("a group that was asked for something lately stays awake")
   func busy() throws {
     var node = try idleLeader()

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesTransport
 import Testing
 
 @testable import CycladesReplication
@@ -46,5 +47,42 @@ struct QuiescenceTests {
     for index in others { #expect(try await wait(replicas[index]) { $0.isQuiet }) }
     #expect(integer(try await replicas[others[0]].propose(bytes(1))) == 3)
     for index in others { await replicas[index].stop() }
+  }
+
+  /// Makes a host's node heartbeats time out while its group is busy, and runs for `duration` more.
+  private func timeOut(_ host: Int, in trio: Trio, thenRunFor duration: Duration) throws {
+    trio.hosts[host].peerDirectory.heartbeats = HeartbeatSchedule(interval: 3_600_000_000_000)
+    for _ in 0..<10 {
+      try trio.run(for: .milliseconds(100))
+      trio.submit()
+    }
+    try trio.run(for: duration)
+  }
+
+  @Test("a leader steps down if its last follower times out just before the group would quiesce")
+  func lastFollower() throws {
+    let trio = try Trio(World.Options(seed: 1, hosts: 3))
+    trio.hanging = [2]
+    try timeOut(1, in: trio, thenRunFor: .milliseconds(200))
+    trio.hanging = [1, 2]
+    try trio.run(for: .seconds(2))
+    #expect(trio.hosts[0].status(of: 0).role == .follower)
+    #expect(!trio.hosts[0].quorums.hasAny)
+    trio.hanging = []
+    try trio.stop()
+  }
+
+  @Test("followers replace a leader that had timed out before it asked them to quiesce")
+  func lateRequest() throws {
+    let trio = try Trio(World.Options(seed: 1, hosts: 3))
+    try timeOut(0, in: trio, thenRunFor: .milliseconds(200))
+    var areQuiet: Bool { trio.hosts.allSatisfy { $0.status(of: 0).isQuiet } }
+    for _ in 0..<100 where !areQuiet { try trio.run(for: .milliseconds(10)) }
+    try #require(areQuiet)
+    trio.hanging = [0]
+    try trio.run(for: .seconds(2))
+    #expect(trio.hosts[1].status(of: 0).role == .leader)
+    trio.hanging = []
+    try trio.stop()
   }
 }

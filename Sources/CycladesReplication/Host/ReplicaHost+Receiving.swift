@@ -84,6 +84,11 @@ extension ReplicaHost {
       guard let message = header.message() else { return false }
       member(group)?.provider.credit = Int(header.count)
       deliver(message, header, from: sender)
+    case .quiesce:
+      guard let message = header.message() else { return false }
+      // From now on only the failure detector watches the leader, which may have timed out there.
+      noteSignOfLife(of: peer)
+      deliver(message, header, from: sender)
     case .promise, .learn:
       guard
         let entries = Frames.entries(

@@ -37,6 +37,21 @@ extension Cluster {
       step(index, .silent(silent, now: time))
       guard node.isUp else { return }
     }
+    checkWatched(node)
+  }
+
+  /// A quiescent replica has no timeouts, so the failure detector must watch the nodes that it
+  /// depends on.
+  private func checkWatched(_ node: SimulatedNode) {
+    guard node.core!.isQuiet, let leader = node.core!.leader else { return }
+    func isWatched(_ id: NodeID) -> Bool {
+      id == node.id || node.failureDetector.present.contains(id)
+    }
+    let membership = node.core!.schedule.current
+    let votes = membership.members.count { $0.kind.votes && isWatched($0.id) }
+    if leader == node.id ? votes < membership.decisionQuorum : !isWatched(leader) {
+      fail(.liveness, "node \(node.id) is quiescent, and depends on a node that has timed out")
+    }
   }
 
   /// Handles a node heartbeat. A node that was considered failed may need to catch up.

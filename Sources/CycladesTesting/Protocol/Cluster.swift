@@ -142,6 +142,10 @@ package final class Cluster {
         !postpone(event, for: to)
       else { return }
       guard !nodes[to].isMuted || !message.asksForVote else { return }
+      if case .quiesce = message {
+        receiveNodeHeartbeat(from, on: to)
+        guard nodes[to].isUp else { return }
+      }
       unmute(to, message)
       trace.mix(message)
       trace.note(at: now, "\(nodes[from].id) -> \(nodes[to].id)  \(describe(message))")
