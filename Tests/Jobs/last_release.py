@@ -9,6 +9,7 @@ from pathlib import Path
 import duckdb
 import pyarrow.parquet as pq
 from support import CYCLADES, JobTest
+from typed_columns import read
 from typed_tables import Case
 
 RELEASE = Path(os.environ["RELEASE"]).resolve()
@@ -22,9 +23,8 @@ def rows(case, program):
         return None
     parts = sorted((case.folder / "out").glob("part-*"))
     if case.output == "parquet":
-        # As text, because NaN differs from itself.
-        tables = [pq.read_table(part) for part in parts]
-        return [str(tables[0].schema), *(repr(list(row)) for table in tables for row in zip(*table.columns, strict=True))]
+        tables = [read(part, "parquet").values() for part in parts]
+        return [str(pq.read_table(parts[0]).schema), *(row for table in tables for row in zip(*table, strict=True))]
     header = case.output == "csv"
     return [line for index, part in enumerate(parts) for line in part.read_bytes().splitlines()[header and index > 0 :]]
 
