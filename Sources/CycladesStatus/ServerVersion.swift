@@ -1,5 +1,5 @@
 /// The versions that the server reports.
 package enum ServerVersion {
   /// The version of Cyclades.
-  package static let cyclades = "0.5.0-dev"
+  package static let cyclades = "0.6.0-dev"
 }
