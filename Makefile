@@ -10,7 +10,7 @@ export CYCLADES_STRICT := 1
 SWIFT_SOURCES := Package.swift Sources Tests Examples Benchmarks
 TOOLS := .build/tools
 EXAMPLES := .build/tests/debug
-# What users of the library choose for themselves: MapReduce's formats, storage and patterns, scripts, TLS, HTTP.
+# What users of the library choose for themselves: MapReduce's formats, storage and patterns, scripts, HTTP.
 TRAITS := --traits Archives,Compression,HTTP,PCRE,S3,Scripts,TLS
 # The compiler spends a tenth of its time in malloc; larger thread caches and huge pages shorten that.
 MALLOC := glibc.malloc.tcache_count=2000:glibc.malloc.top_pad=67108864:glibc.malloc.hugetlb=1

@@ -118,7 +118,8 @@ let package = Package(
     .trait(
       name: "ServiceLifecycle",
       description: "Reactors and servers as services of swift-service-lifecycle."),
-    .trait(name: "TLS", description: "Encrypted connections, by OpenSSL 3; needs libssl-dev."),
+    // SwiftPM rejects a dependent's manifest that names an unknown trait.
+    .trait(name: "TLS", description: "Changes nothing: every product with a port has TLS."),
     .trait(
       name: "Scripts",
       description:
@@ -175,12 +176,7 @@ let package = Package(
     // The C core, which handles bytes and leaves decisions to Swift.
     core("Buffer"),
     core(
-      "Reactor",
-      [
-        "CCycladesBuffer", "CCycladesLiburing", "CCycladesXXHash",
-        .target(name: "CCycladesOpenSSL", condition: .when(traits: ["TLS"])),
-      ],
-      [.define("CYCLADES_TLS", .when(traits: ["TLS"]))]),
+      "Reactor", ["CCycladesBuffer", "CCycladesLiburing", "CCycladesOpenSSL", "CCycladesXXHash"]),
     core("Ring", ["CCycladesXXHash"]),
     core("Wire", ["CCycladesXXHash"]),
     core("Runs", ["CCycladesXXHash"]),

@@ -3,6 +3,7 @@
 #   roots.pem  node.pem node.key            a node of this machine, and the roots it leads to
 #   other-roots.pem  other.pem other.key    one whose certificate leads to other roots
 #   name.pem  address.pem  misnamed.pem     nodes with only the name, only the address, or the address and another name
+#   wildcard.pem                            one for *.nodes
 set -euo pipefail
 cd "${1:?the folder to make them in}"
 
@@ -18,5 +19,5 @@ make() { # ROOTS NAME
 }
 {
   make roots node && make other-roots other && sign roots name DNS:localhost && sign roots address IP:127.0.0.1 &&
-    sign roots misnamed DNS:db.example,IP:127.0.0.1
+    sign roots misnamed DNS:db.example,IP:127.0.0.1 && sign roots wildcard 'DNS:*.nodes'
 } 2>log || { cat log >&2; exit 1; }

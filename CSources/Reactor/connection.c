@@ -55,10 +55,37 @@ void cyc_connection_release(cyc_reactor *r, cyc_connection *c) {
   if (c->input) cyc_block_release(c->input);
 }
 
+// Connects again in the same slot, in plaintext, if the listener has answered a ClientHello with
+// something else or hung up.
+static bool fall_back(cyc_reactor *r, cyc_connection *c) {
+  bool is_plain = c->reason == CYC_CLOSE_TLS_FAILED || c->reason == CYC_CLOSE_RESET;
+  if (!is_plain || c->fallback_ns == 0 || r->shut) return false;
+  cyc_address address;
+  cyc_address_load(c->peer, &address);
+  int fd = r->sockets->open(r, &address);
+  if (fd < 0) return false;
+  uint64_t timeout_ns = c->fallback_ns;
+  cyc_connection again = {.index = c->index,
+                          .generation = c->generation,
+                          .user = c->user,
+                          .fd = fd,
+                          .state = CYC_CONNECTING,
+                          .deadlines = c->deadlines,
+                          .peer = c->peer,
+                          .frame_max = c->frame_max};
+  c->peer = NULL;
+  cyc_connection_release(r, c);
+  *c = again;
+  cyc_deadlines_limit(r, c, timeout_ns);
+  cyc_mark_dirty(r, c);
+  return true;
+}
+
 static void finish(cyc_reactor *r, cyc_connection *c) {
   assert(c->state == CYC_CLOSING && !c->dirty);
   if (c->starved) cyc_starved_remove(r, c);
   cyc_deadlines_clear(r, c);
+  if (fall_back(r, c)) return;
   cyc_connection_release(r, c);
 
   if (c->opened || !c->accepted) {
@@ -110,7 +137,9 @@ static bool finish_output(cyc_reactor *r, cyc_connection *c) {
 }
 
 static bool serve_greeting(cyc_reactor *r, cyc_connection *c) {
-  if (c->input_over) cyc_connection_refuse(r, c, CYC_CLOSE_TLS_FAILED, 0);
+  if (c->input_over && !cyc_session_yield(r, c)) {
+    cyc_connection_refuse(r, c, CYC_CLOSE_TLS_FAILED, 0);
+  }
   return cyc_send_serve(r, c) && serve_input(r, c);
 }
 
@@ -182,11 +211,12 @@ uint64_t cyc_connection_connect(cyc_reactor *r, const cyc_connect_options *o) {
   c->peer = malloc(sizeof *c->peer);
   if (c->peer) cyc_address_store(&o->address, c->peer);
   bool is_ready = fd >= 0 && c->peer;
-  if (CYC_HAS_TLS && is_ready && o->security.tls) is_ready = cyc_session_begin(r, c, &o->security);
+  if (is_ready && o->security.tls) is_ready = cyc_session_begin(r, c, &o->security);
   if (!is_ready) {
     cyc_connection_abort(r, c, CYC_CLOSE_FAILED, fd < 0 ? -fd : ENOMEM);
   } else {
     c->deadlines = o->deadlines;
+    if (o->security.is_optional) c->fallback_ns = o->timeout_ns;
     cyc_deadlines_limit(r, c, o->timeout_ns);
     cyc_mark_dirty(r, c);
   }
@@ -195,8 +225,6 @@ uint64_t cyc_connection_connect(cyc_reactor *r, const cyc_connect_options *o) {
 
 void cyc_connection_on_connect(cyc_reactor *r, cyc_connection *c, int result) {
   c->connecting = false;
-  free(c->peer);
-  c->peer = NULL;
   cyc_mark_dirty(r, c);
   if (c->state != CYC_CONNECTING) return;
   if (result == 0 && r->sockets->is_connected_to_itself(r, c->fd)) result = -ECONNREFUSED;
@@ -216,6 +244,9 @@ void cyc_connection_on_connect(cyc_reactor *r, cyc_connection *c, int result) {
 void cyc_connection_open(cyc_reactor *r, cyc_connection *c) {
   c->state = CYC_OPEN;
   c->opened = true;
+  c->fallback_ns = 0;
+  free(c->peer);
+  c->peer = NULL;
   cyc_deadlines_start(r, c);
   cyc_emit_for(r, c->accepted ? CYC_EVENT_ACCEPTED : CYC_EVENT_CONNECTED, c);
 }
@@ -237,6 +268,7 @@ static void count_reason(cyc_reactor_statistics *s, cyc_close_reason reason) {
 }
 
 void cyc_connection_abort(cyc_reactor *r, cyc_connection *c, cyc_close_reason reason, int error) {
+  if (reason == CYC_CLOSE_LOCAL) c->fallback_ns = 0;
   if (c->state == CYC_CLOSING || c->state == CYC_FREE) return;
   if (c->state != CYC_FLUSHING) {
     c->reason = (uint8_t)reason;
@@ -277,7 +309,9 @@ void cyc_connection_refuse(cyc_reactor *r, cyc_connection *c, cyc_close_reason r
 
 void cyc_connection_close(cyc_reactor *r, uint64_t id, bool flush, cyc_close_reason reason) {
   cyc_connection *c = cyc_find(r, id);
-  if (!c || c->state == CYC_CLOSING) return;
+  if (!c) return;
+  c->fallback_ns = 0;
+  if (c->state == CYC_CLOSING) return;
   if (!flush || c->state != CYC_OPEN) {
     if (flush && c->state == CYC_FLUSHING) return;
     cyc_connection_abort(r, c, reason, 0);

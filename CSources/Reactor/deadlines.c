@@ -5,7 +5,8 @@
 // one timer per period of its shortest timeout.
 //
 //   CONNECTING   the connect timeout
-//   GREETING     outgoing: still the connect timeout; accepted: GREETING_NS
+//   GREETING     outgoing: still the connect timeout; accepted: GREETING_NS, after which
+//                a silent client of a port with optional TLS is taken to use plaintext
 //   OPEN         idle     since the last byte in either direction
 //                header   since the accept or the start of an incomplete message, while its size
 //                         is unknown. Defends against slowloris clients. Restarts after a pause
@@ -70,6 +71,7 @@ void cyc_deadlines_expire(cyc_reactor *r, uint64_t id) {
   if (!c) return;
   c->timer = 0;
   if (c->state == CYC_CONNECTING || c->state == CYC_GREETING) {
+    if (c->state == CYC_GREETING && cyc_session_yield(r, c)) return;
     r->statistics.connect_timeouts++;
     cyc_connection_abort(r, c, CYC_CLOSE_TIMED_OUT, ETIMEDOUT);
   } else if (c->state == CYC_OPEN) {

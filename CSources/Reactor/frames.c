@@ -83,6 +83,7 @@ void cyc_frames_on_receive(cyc_reactor *r, cyc_connection *c, int result) {
     r->statistics.receives++;
     r->statistics.received_bytes += (uint64_t)result;
     c->input_at = r->now;
+    if (CYC_IS_SECURED(c)) cyc_session_sniff(r, c, cyc_input_room(c).iov_base, (uint32_t)result);
     if (CYC_IS_SECURED(c)) {
       cyc_session_on_receive(r, c, cyc_input_room(c).iov_base, (uint32_t)result);
       return;
@@ -91,7 +92,7 @@ void cyc_frames_on_receive(cyc_reactor *r, cyc_connection *c, int result) {
     assert(c->input_end <= c->input->capacity);
     if (c->state == CYC_OPEN && !c->paused) cyc_emit_for(r, CYC_EVENT_FRAMES, c);
   } else if (result == 0) {
-    cyc_input_end(r, c);
+    if (!cyc_session_is_demanded(r, c)) cyc_input_end(r, c);
   } else if (result != -ECANCELED && result != -EINTR && result != -EAGAIN) {
     cyc_connection_abort(r, c, cyc_reason_of(-result), -result);
   }

@@ -11,7 +11,7 @@
 //   input.c        input buffers for all three           epoll.c     epoll driver
 //   send.c         output                                workers.c   file I/O threads for epoll
 //   deadlines.c    connection timeouts
-//   tls.c          encryption, above the driver          sealed.c    checksummed frames
+//   tls*.c         encryption, above the driver          sealed.c    checksummed frames
 //
 // A request never starts a kernel operation directly. It changes the connection's state and puts it
 // on the dirty list. Once per turn, `cyc_*_serve` starts the operations that each dirty connection
@@ -52,15 +52,9 @@ typedef enum cyc_state {
   CYC_CLOSING,   // waiting for in-flight operations
 } cyc_state;
 
-// Per-connection TLS state, see tls.c. Its functions are not built without the TLS trait. Guard
-// calls only with an `if` on one of these macros: even a debug build removes such a branch.
+// Per-connection TLS state, see tls.h.
 typedef struct cyc_session cyc_session;
-#ifdef CYCLADES_TLS
-#define CYC_HAS_TLS true
-#else
-#define CYC_HAS_TLS false
-#endif
-#define CYC_IS_SECURED(c) (CYC_HAS_TLS && (c)->session != NULL)
+#define CYC_IS_SECURED(c) ((c)->session != NULL)
 
 // Arguments of an in-flight sendmsg. Allocated separately because few connections have one.
 typedef struct cyc_gather {
@@ -85,7 +79,8 @@ typedef struct cyc_connection {
   uint64_t header_at;            // start of the header timeout; 0: not running
   struct cyc_connection *next_free;
   struct cyc_connection *starved_next, *starved_previous;
-  struct sockaddr_storage *peer;  // while connecting
+  struct sockaddr_storage *peer;  // while connecting, or while it may do so again
+  uint64_t fallback_ns;           // the timeout of a second, plaintext connect; 0: there is none
   cyc_session *session;           // NULL: not encrypted
 
   bool dirty : 1;
@@ -147,7 +142,9 @@ typedef struct cyc_listener {
   uint64_t user;
   int fd;
   uint32_t frame_max;
-  cyc_tls *tls;
+  cyc_tls_use security;
+  uint64_t *recent;  // with TLS: a ring of the last accepted connections
+  uint32_t recent_next;
   cyc_deadlines deadlines;
   bool used, closing, accepting, cancelled, resting;
 } cyc_listener;
@@ -338,6 +335,13 @@ bool cyc_session_begin(cyc_reactor *r, cyc_connection *c, const cyc_tls_use *use
 void cyc_session_end(cyc_connection *c);
 bool cyc_session_greet(cyc_reactor *r, cyc_connection *c);
 bool cyc_session_take_leave(cyc_connection *c);
+// Plaintext peers. `sniff` is shown all input, and at an accepted connection's first bytes begins
+// the handshake, refuses, or yields; a framed connection then has the bytes at input_end. `yield`
+// opens an undecided connection in plaintext, if it may. `is_demanded` closes a plaintext framed
+// connection whose input has ended with a TLS alert.
+void cyc_session_sniff(cyc_reactor *r, cyc_connection *c, const uint8_t *bytes, uint32_t length);
+bool cyc_session_yield(cyc_reactor *r, cyc_connection *c);
+bool cyc_session_is_demanded(cyc_reactor *r, cyc_connection *c);
 // Input: `lend` allocates a framed connection's ciphertext buffer, and `room` returns it.
 bool cyc_session_lend(cyc_connection *c);
 struct iovec cyc_session_room(const cyc_connection *c);

@@ -8,6 +8,11 @@
 enum { REST_NS = 50 * 1000 * 1000 };
 static const uint64_t GREETING_NS = 10000000000;  // TLS handshake timeout
 
+// A handshake must be complete before this many newer connections have arrived. That bounds the
+// memory of those that never finish, and they cannot keep a peer out. A framed connection holds a
+// block of the pool; a stream port must take a full backlog of clients at once.
+static uint32_t recent_max(uint32_t frame_max) { return frame_max ? 512 : 8192; }
+
 static cyc_listener *find(const cyc_reactor *r, uint64_t id) {
   uint32_t index = (uint32_t)id;
   if (index >= r->listener_capacity) return NULL;
@@ -37,7 +42,8 @@ int cyc_listener_open(cyc_reactor *r, const cyc_listen_options *o, uint64_t *id,
   int fd = r->sockets->listen(r, o, bound);
   if (fd < 0) return fd;
   cyc_listener *l = take(r);
-  if (!l) {
+  uint64_t *recent = l && o->security.tls ? calloc(recent_max(o->frame_max), sizeof *recent) : NULL;
+  if (!l || (o->security.tls && !recent)) {
     r->sockets->stop_listening(r, fd);
     r->sockets->close_listening(r, fd);
     return -ENOMEM;
@@ -47,9 +53,11 @@ int cyc_listener_open(cyc_reactor *r, const cyc_listen_options *o, uint64_t *id,
                       .user = o->user,
                       .fd = fd,
                       .frame_max = o->frame_max,
-                      .tls = o->tls ? cyc_tls_retain(o->tls) : NULL,
+                      .security = o->security,
+                      .recent = recent,
                       .deadlines = o->deadlines,
                       .used = true};
+  if (l->security.tls) cyc_tls_retain(l->security.tls);
   r->statistics.listeners++;
   r->listeners_dirty = true;
   *id = cyc_id_make(l->index, l->generation);
@@ -65,6 +73,13 @@ void cyc_listener_close(cyc_reactor *r, uint64_t id) {
   r->listeners_dirty = true;
 }
 
+static void release_security(cyc_listener *l) {
+  if (l->security.tls) cyc_tls_release(l->security.tls);
+  l->security.tls = NULL;
+  free(l->recent);
+  l->recent = NULL;
+}
+
 // Closes the listeners of a reactor that was never enabled.
 void cyc_listeners_discard(cyc_reactor *r) {
   for (uint32_t i = 0; i < r->listener_capacity; i++) {
@@ -72,8 +87,7 @@ void cyc_listeners_discard(cyc_reactor *r) {
     if (!l->used) continue;
     if (!l->closing) r->sockets->stop_listening(r, l->fd);
     r->sockets->close_listening(r, l->fd);
-    if (l->tls) cyc_tls_release(l->tls);
-    l->tls = NULL;
+    release_security(l);
   }
 }
 
@@ -87,9 +101,9 @@ static void drop_greeting(cyc_reactor *r, const cyc_listener *l) {
 }
 
 static void finish(cyc_reactor *r, cyc_listener *l) {
-  if (l->tls) drop_greeting(r, l);
+  if (l->security.tls) drop_greeting(r, l);
   r->sockets->close_listening(r, l->fd);
-  if (l->tls) cyc_tls_release(l->tls);
+  release_security(l);
   cyc_event *event = cyc_emit(r, CYC_EVENT_LISTENER_CLOSED);
   event->id = cyc_id_make(l->index, l->generation);
   event->user = l->user;
@@ -122,6 +136,14 @@ void cyc_listener_on_cancel(cyc_reactor *r, cyc_listener *l) {
   r->listeners_dirty = true;
 }
 
+static void displace_oldest(cyc_reactor *r, cyc_listener *l, const cyc_connection *newest) {
+  uint64_t *place = &l->recent[l->recent_next++ % recent_max(l->frame_max)];
+  cyc_connection *oldest = cyc_find(r, *place);
+  *place = cyc_connection_id(newest);
+  if (!oldest || oldest->opened || cyc_session_yield(r, oldest)) return;
+  cyc_connection_abort(r, oldest, CYC_CLOSE_TIMED_OUT, ETIMEDOUT);
+}
+
 static void admit(cyc_reactor *r, cyc_listener *l, int fd) {
   cyc_connection *c = NULL;
   if (!l->closing && r->accepted_alive < r->options.connections_max) {
@@ -137,12 +159,13 @@ static void admit(cyc_reactor *r, cyc_listener *l, int fd) {
   r->accepted_alive++;
   r->statistics.accepted++;
   cyc_mark_dirty(r, c);
-  if (!CYC_HAS_TLS || !l->tls) {
+  if (!l->security.tls) {
     cyc_connection_open(r, c);
-  } else if (cyc_session_begin(r, c, &(cyc_tls_use){.tls = l->tls})) {
+  } else if (cyc_session_begin(r, c, &l->security)) {
     c->state = CYC_GREETING;
     c->listener = l->index;
     cyc_deadlines_limit(r, c, GREETING_NS);
+    displace_oldest(r, l, c);
   } else {
     cyc_connection_abort(r, c, CYC_CLOSE_OUT_OF_BUFFERS, ENOMEM);
   }

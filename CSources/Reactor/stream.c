@@ -140,6 +140,7 @@ void cyc_stream_on_receive(cyc_reactor *r, cyc_connection *c, int result, cyc_bl
     }
     assert(block);
     count_taken(r, c);
+    if (CYC_IS_SECURED(c)) cyc_session_sniff(r, c, block->bytes, (uint32_t)result);
     if (CYC_IS_SECURED(c)) {
       cyc_session_on_receive(r, c, block->bytes, (uint32_t)result);
       r->driver->calls->reclaim(r, block);

@@ -18,6 +18,8 @@ extension ReplicatedConfiguration {
   /// | `CYCLADES_FOUNDING_WAIT` | ``foundingWait``, in seconds |
   /// | `CYCLADES_LISTEN`, `CYCLADES_HTTP` | ``listen``, ``http`` |
   /// | `CYCLADES_ZONE`, `CYCLADES_WEIGHT` | ``zone``, ``weight`` |
+  /// | `CYCLADES_SECRET_FILE` | The file of ``secret`` |
+  /// | `CYCLADES_INSECURE` | `1` sets ``isInsecure`` |
   /// | `CYCLADES_TLS_CERTIFICATE`, `CYCLADES_TLS_KEY`, `CYCLADES_TLS_ROOTS` | The files of ``tls`` |
   ///
   /// White space and quotes around a value are ignored, and an empty value counts as unset.
@@ -40,6 +42,7 @@ extension ReplicatedConfiguration {
     zone = try variables.find("CYCLADES_ZONE")?.name()
     weight = try variables.find("CYCLADES_WEIGHT")?.weight()
     tls = try variables.tls()
+    (secret, isInsecure) = try variables.secret()
     isFromEnvironment = true
   }
 }
@@ -84,6 +87,16 @@ private struct Variables {
       throw host.error("that is node \(node); add it to CYCLADES_PEERS, or set CYCLADES_NODE")
     }
     return node
+  }
+
+  func secret() throws(ReplicationError) -> (Secret?, isInsecure: Bool) {
+    var reactor = ReactorConfiguration()
+    do {
+      try reactor.readSecret { values[$0].map(\.unquoted).flatMap { $0.isEmpty ? nil : $0 } }
+    } catch {
+      throw ReplicationError(.badConfiguration, "\(error) (not done)")
+    }
+    return (reactor.secret, reactor.isInsecure)
   }
 
   func tls() throws(ReplicationError) -> TLS? {

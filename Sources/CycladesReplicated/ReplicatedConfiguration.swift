@@ -78,8 +78,15 @@ public struct ReplicatedConfiguration: Sendable {
   /// That rewrites history, so set it for one start only. Prefer to run the previous release once
   /// more and to end it with `stop()`, which leaves nothing to replay.
   public var acceptsChangedResults = false
-  /// Mutual TLS between the nodes; `nil` for none. It needs the package trait `TLS`.
+  /// The cluster's secret, which authenticates and encrypts the connections of nodes and clients. By
+  /// default, that in the file which `CYCLADES_SECRET_FILE` names. A node that listens beyond loopback
+  /// needs it, ``tls`` or ``isInsecure``.
+  public var secret: Secret?
+  /// Mutual TLS between the nodes; `nil` for none.
   public var tls: TLS?
+  /// Whether other machines are served without a secret, a certificate or a password; also set by
+  /// `CYCLADES_INSECURE=1`. With ``secret`` or ``tls``, peers that lack them still get plaintext.
+  public var isInsecure = false
   /// The `HOST:PORT` on which the node serves its probes, `/metrics` and a live page; `nil`
   /// for none. It uses ``tls``, and needs the package trait `HTTP`.
   public var http: String?
@@ -127,6 +134,9 @@ public struct ReplicatedConfiguration: Sendable {
     result.limits.timeout = requestTimeout
     result.limits.commandBytesMax = commandBytesMax
     result.tls = tls
+    result.secret = secret
+    result.isInsecure = isInsecure
+    try result.resolveCredentials()
     return result
   }
 

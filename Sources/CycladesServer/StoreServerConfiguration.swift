@@ -147,8 +147,7 @@ public struct StoreServerConfiguration: Sendable {
   /// The password that clients must send with AUTH or HELLO, at most 512 bytes; `nil` for none.
   ///
   /// Use the same on all nodes, or clients that follow MOVED are refused. Nodes authenticate each
-  /// other with certificates instead (`reactor.frameTLS`); without those, make the peer port
-  /// reachable only by nodes.
+  /// other with `reactor.secret` or `reactor.frameTLS` instead.
   public var password: String?
   /// The path of a file of users and their permissions, in Redis' ACL format; `nil` means one user
   /// with all permissions. Use the same on all nodes. The file is reloaded when it changes.
@@ -156,6 +155,11 @@ public struct StoreServerConfiguration: Sendable {
   /// The TLS configuration of the client ports; `nil`, the default, disables TLS. If it has trust
   /// roots, clients must present a certificate.
   public var tls: TLS?
+  /// Whether other machines are served without a secret, a certificate or a password.
+  public var isInsecure: Bool {
+    get { reactor.isInsecure }
+    set { reactor.isInsecure = newValue }
+  }
   /// The most clients served at once on all ports together (`maxclients`). Others get an error.
   public var maximumClients = 10_000
   /// The leader lease, which lets a shard's leader serve reads without asking a quorum; `nil`, the
@@ -210,6 +214,26 @@ public struct StoreServerConfiguration: Sendable {
     founders = peers.keys.sorted()
     clusterListen = .loopback()
     plainListen = .loopback()
+  }
+
+  /// The TLS settings of the client ports. They accept the secret too, and without a certificate
+  /// they need no TLS.
+  var clientTLS: TLS? {
+    var all = reactor.securing(tls)
+    if tls == nil { all?.isOptional = true }
+    return all
+  }
+
+  /// Completes the credentials from the environment, and throws if the peer port would be open.
+  package mutating func resolveCredentials() throws(ServerError) {
+    do {
+      try reactor.readSecret()
+      if let address = peerListen ?? peers[node] {
+        try reactor.requireCredentials(toListenOn: address, as: "the peer port")
+      }
+    } catch {
+      throw ServerError(.badConfiguration, "\(error)")
+    }
   }
 
   /// Checks the settings before anything is opened.

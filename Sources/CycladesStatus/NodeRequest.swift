@@ -13,8 +13,8 @@ public enum NodeRequest {
   ///   - address: Either client port of the node.
   ///   - password: The password of the user in the environment variable `CYCLADES_USER`, or of
   ///     `default`. `nil` uses `CYCLADES_PASSWORD`, if that is set.
-  ///   - tls: The TLS configuration. `nil` trusts the roots in `CYCLADES_TLS_ROOTS`, if that is
-  ///     set.
+  ///   - tls: The TLS configuration. `nil` presents the secret in `CYCLADES_SECRET_FILE` and trusts
+  ///     the roots in `CYCLADES_TLS_ROOTS`, if those are set.
   ///   - timeout: How long to wait for the reply.
   /// - Returns: The bytes of the reply.
   /// - Throws: ``ServerError`` with code `unreachable` if no reply arrives in time, or `refused`
@@ -59,7 +59,7 @@ public enum NodeRequest {
         "; the certificate must be valid for the name in CYCLADES_TLS_SERVER_NAME if that is set, "
           + "otherwise for \(address.hostName ?? address.host). Connect by a name that it has, or set "
           + "that variable to one"
-      case .tlsFailed:
+      case .tlsFailed where !reason.isAboutSecret:
         "; set CYCLADES_TLS_ROOTS to the trusted CA certificates and, if a client certificate is required, "
           + "set CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY"
       default: ""
@@ -143,7 +143,7 @@ private final class NodeExchange: Endpoint {
   }
 
   private func refusal(_ text: String) -> ServerError {
-    let advice = text.hasPrefix("NOAUTH") ? " Set CYCLADES_PASSWORD." : ""
+    let advice = text.hasPrefix("NOAUTH") ? " Set CYCLADES_PASSWORD, or use --secret-file." : ""
     return ServerError(
       .refused, "\(address) refuses \(words.joined(separator: " ")): \(text)\(advice)")
   }

@@ -36,8 +36,8 @@ public struct CloseReason: Hashable, Sendable, CustomStringConvertible {
   public static let inputOverflow = CloseReason(CYC_CLOSE_INPUT_OVERFLOW)
   /// The buffer pool's budget is exhausted. Input may use only three quarters of it.
   public static let outOfBuffers = CloseReason(CYC_CLOSE_OUT_OF_BUFFERS)
-  /// One side did not accept the other's certificate, or does not speak TLS; the description says
-  /// which.
+  /// One side did not accept the other's secret or certificate, or does not speak TLS; the
+  /// description says which.
   public static let tlsFailed = CloseReason(CYC_CLOSE_TLS_FAILED)
   /// Another system error; see `errno`.
   public static let failed = CloseReason(CYC_CLOSE_FAILED)
@@ -51,6 +51,9 @@ public struct CloseReason: Hashable, Sendable, CustomStringConvertible {
   /// Whether a TLS handshake failed with an alert or a verdict, which shows that a process listens. A
   /// proxy in front of an absent one only closes the connection.
   package var isTLSRejection: Bool { self == .tlsFailed && number > 0 }
+
+  /// Whether a TLS handshake failed for a missing or different secret.
+  package var isAboutSecret: Bool { self == .tlsFailed && cyc_tls_is_about_secret(Int64(number)) }
 
   /// Whether there is no route to the peer.
   var isUnreachable: Bool { errno == EHOSTUNREACH || errno == ENETUNREACH }

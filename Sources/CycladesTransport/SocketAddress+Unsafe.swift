@@ -66,6 +66,15 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
   var isLocal: Bool { if case .local = kind { true } else { false } }
   var isIPv6: Bool { if case .ipv6 = kind { true } else { false } }
 
+  /// Whether only this machine reaches it: 127.0.0.0/8, also mapped to IPv6, ::1 or a Unix socket.
+  package var isLoopback: Bool {
+    switch kind {
+    case .ipv4(let high): high >> 56 == 127
+    case .ipv6(let high, let low, _): high == 0 && (low == 1 || low >> 24 == 0xffff7f)
+    case .local: true
+    }
+  }
+
   /// Parses `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`. A host is resolved as by `init(host:port:)`.
   public init(parsing text: String) throws(TransportError) {
     if text.hasPrefix("unix:") {

@@ -13,6 +13,11 @@ package func environmentVariable(_ name: String) -> String? {
   return text.isEmpty ? nil : text
 }
 
+/// Sets an environment variable. No other thread may be reading the environment.
+package func setEnvironmentVariable(_ name: String, to value: String) {
+  unsafe setenv(name, value, 1)
+}
+
 /// The password with which command-line tools authenticate.
 package var environmentPassword: String? { environmentVariable("CYCLADES_PASSWORD") }
 
@@ -21,25 +26,6 @@ package var environmentUser: String { environmentVariable("CYCLADES_USER") ?? "d
 
 /// The name that tools expect in every server's certificate, instead of the host they connect to.
 var environmentServerName: String? { environmentVariable("CYCLADES_TLS_SERVER_NAME") }
-
-/// The TLS settings of command-line tools; nil unless `CYCLADES_TLS_ROOTS` names the roots to
-/// trust. `CYCLADES_TLS_CERTIFICATE` and `CYCLADES_TLS_KEY` give a client certificate.
-///
-/// Pass the result through `TLS.naming` for each connection, so that the host name is verified.
-package func environmentTLS() throws(TransportError) -> TLS? {
-  guard let roots = environmentVariable("CYCLADES_TLS_ROOTS") else { return nil }
-  var tls = try TLS(
-    certificate: environmentVariable("CYCLADES_TLS_CERTIFICATE"),
-    key: environmentVariable("CYCLADES_TLS_KEY"), roots: roots, server: .any)
-  tls.verifiesHostNames = true
-  return tls
-}
-
-/// The TLS settings between MapReduce processes: those of `environmentTLS`, if they include a
-/// certificate.
-package func environmentFrameTLS() throws(TransportError) -> TLS? {
-  environmentVariable("CYCLADES_TLS_CERTIFICATE") == nil ? nil : try environmentTLS()
-}
 
 /// The process's limit on open file descriptors, including connections.
 package func openFileLimit() -> Int {

@@ -12,8 +12,6 @@ internal import CCycladesReactor
 /// The files are in PEM format. When they change they are reloaded for new connections; while they
 /// are inconsistent, the previous contents stay in use. A TLS connection behaves like a plain one,
 /// except that `opened` comes after the handshake and bytes are copied twice in each direction.
-///
-/// Needs the package trait `TLS`, which links OpenSSL 3.
 @safe public struct TLS: Sendable {
   /// Which server certificates a connecting side accepts.
   public enum Server: Sendable, Hashable {
@@ -39,9 +37,16 @@ internal import CCycladesReactor
   package let paths: (certificate: String?, key: String?, roots: String?)
   /// The server certificates to accept. Used only when connecting.
   public var server: Server
-  /// Makes `naming` check host names although `server` is `.any`. Set for command-line tools, which
+  /// Makes `naming` check the host although `server` is `.any`. Set for command-line tools, which
   /// may trust a company-wide root and then send a password.
   package var verifiesHostNames = false
+  /// A peer that has this secret needs no certificate.
+  package var secret: Secret?
+  /// Whether a listener also accepts plaintext, and a client uses it with a listener without TLS.
+  package var isOptional = false
+
+  /// Without a certificate or roots, so only a `secret` completes a handshake.
+  static let blank = try! TLS(nil, nil, nil, isBlank: true, server: .any)
 
   /// Loads this side's certificate and trusted roots.
   ///
@@ -60,9 +65,15 @@ internal import CCycladesReactor
       throw TransportError(
         .invalidConfiguration, "TLS needs both a certificate and its key, or neither")
     }
+    try self.init(certificate, key, roots, isBlank: false, server: server)
+  }
+
+  private init(
+    _ certificate: String?, _ key: String?, _ roots: String?, isBlank: Bool, server: Server
+  ) throws(TransportError) {
     var created: OpaquePointer?
     let error = unsafe text { room, size in
-      unsafe created = cyc_tls_create(certificate, key, roots, room, size)
+      unsafe created = cyc_tls_create(certificate, key, roots, isBlank, room, size)
     }
     guard let raw = unsafe created else { throw TransportError(.invalidConfiguration, error) }
     unsafe context = Context(raw)
@@ -91,18 +102,19 @@ internal import CCycladesReactor
 
   /// The settings for a connection to `host`, a name or an IP address.
   package func naming(_ host: String) -> TLS {
-    server == .host ? expecting(host) : verifying(SocketAddress.isHostName(host) ? host : nil)
+    server == .host ? expecting(host) : verifying(host)
   }
 
   /// The settings for a connection to `address`: with `verifiesHostNames`, the certificate must
-  /// have the name that the address was resolved from.
+  /// have the name that the address was resolved from, or else the address.
   package func naming(_ address: SocketAddress) -> TLS { verifying(address.hostName) }
 
-  private func verifying(_ hostName: String?) -> TLS {
-    guard verifiesHostNames, server == .any, let name = environmentServerName ?? hostName else {
-      return self
-    }
-    return expecting(name)
+  private func verifying(_ host: String?) -> TLS {
+    guard verifiesHostNames, server == .any else { return self }
+    if let name = environmentServerName ?? host { return expecting(name) }
+    var byAddress = self
+    byAddress.server = .host
+    return byAddress
   }
 
   private func expecting(_ name: String) -> TLS {
@@ -126,16 +138,13 @@ internal import CCycladesReactor
   }
 
   /// Valid as long as this value is.
-  var raw: OpaquePointer { unsafe context.raw }
-}
+  private var raw: OpaquePointer { unsafe context.raw }
 
-extension Reactor {
-  /// The TLS settings of framed connections.
-  package var ownFrameTLS: TLS? { configuration.frameTLS }
-
-  /// The TLS settings for a framed connection to an address that the user gave.
-  package func frameTLS(naming address: SocketAddress) -> TLS? {
-    configuration.frameTLS?.naming(address)
+  /// The settings for C, which are valid as long as this value and `name` are.
+  func use(expecting name: UnsafePointer<CChar>? = nil) -> cyc_tls_use {
+    unsafe cyc_tls_use(
+      tls: raw, secrets: secret?.raw ?? cyc_secrets(), is_optional: isOptional,
+      is_any: server == .any, name: name, or_address: server == .host)
   }
 }
 

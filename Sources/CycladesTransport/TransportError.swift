@@ -48,7 +48,7 @@ public struct TransportError: Error, Sendable, CustomStringConvertible {
 
     /// The peer violated the protocol: a frame is too long, corrupt or of an unknown version.
     public static let protocolViolation = Code(.protocolViolation)
-    /// One side did not accept the other's certificate, or does not speak TLS.
+    /// One side did not accept the other's secret or certificate, or does not speak TLS.
     public static let tlsFailed = Code(.tlsFailed)
 
     /// The code's name.

@@ -49,14 +49,14 @@ private final class ClosingProxy: Endpoint {
     try await expectWaiting(LoopbackNodes(), cluster: "tset", tls: nil)
   }
 
-  @Test(.enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  @Test
   func aRejectedCertificateFoundsNothing() async throws {
     let nodes = try LoopbackNodes()
     try nodes.issueCertificates()
     try await expectWaiting(nodes, cluster: "test", tls: nodes.certificates[3])
   }
 
-  @Test(.enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  @Test
   func anAbortedHandshakeIsNoRejection() async throws {
     let nodes = try LoopbackNodes()
     try nodes.issueCertificates()

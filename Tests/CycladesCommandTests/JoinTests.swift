@@ -11,7 +11,7 @@ import Testing
 @testable import CycladesTools
 
 @Suite(
-  "Joining a cluster with TLS", .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  "Joining a cluster with TLS")
 struct JoinTests {
   // The environment is that of a process of its own.
   @Test(

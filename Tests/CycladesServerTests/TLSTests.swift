@@ -7,7 +7,7 @@ import Testing
 @testable import CycladesServer
 
 extension ServerTests {
-  @Suite("Nodes that speak TLS", .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  @Suite("Nodes that speak TLS")
   struct TLSTests {
     @Test("one with a certificate of other roots gets nothing; the others serve clients they know")
     func stranger() async throws {

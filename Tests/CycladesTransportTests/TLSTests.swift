@@ -4,41 +4,8 @@ import Foundation
 import Testing
 
 extension TransportTests {
-  @Suite("TLS", .serialized, .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  @Suite("TLS", .serialized)
   struct TLSTests {
-    /// Certificates in a folder of their own, made by `openssl`.
-    private final class Certificates {
-      let folder: URL
-
-      init() throws {
-        folder = FileManager.default.temporaryDirectory.appending(path: "tls-\(UUID())")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        try make()
-      }
-
-      /// Makes all of them, again with the same names.
-      func make() throws {
-        let script = URL(filePath: #filePath).deletingLastPathComponent()
-          .appending(path: "../certificates.sh")
-        let process = try Process.run(script, arguments: [folder.path()])
-        process.waitUntilExit()
-        try #require(process.terminationStatus == 0)
-      }
-
-      deinit { try? FileManager.default.removeItem(at: folder) }
-
-      func path(_ name: String) -> String { folder.appending(path: name).path() }
-
-      /// What one side shows, if anything, and trusts.
-      func tls(
-        _ name: String? = nil, roots: String? = "roots", server: TLS.Server = .host
-      ) throws -> TLS {
-        try TLS(
-          certificate: name.map { path("\($0).pem") }, key: name.map { path("\($0).key") },
-          roots: roots.map { path("\($0).pem") }, server: server)
-      }
-    }
-
     /// Runs `body` beside a server that shows a certificate and sends everything back.
     private func withSecuredEcho(
       _ configuration: ReactorConfiguration = ReactorConfiguration(),
@@ -171,6 +138,47 @@ extension TransportTests {
           if isAccepted { return try await connect() }
           let refusal = await error { try await connect() }
           #expect(refusal?.message.contains("hostname mismatch") == true)
+        }
+      }
+    }
+
+    @Test(
+      "a wildcard stands for one label, also under a domain of one label",
+      arguments: zip(
+        ["a.nodes", "A.Nodes.", "a.b.nodes", "nodes", "a.other"], [true, true, false, false, false])
+    )
+    func wildcard(host: String, isAccepted: Bool) async throws {
+      let certificates = try Certificates()
+      let client = try certificates.tls().naming(host)
+      try await withTidyReactors { group in
+        try await withServer(on: group, tls: try certificates.tls("wildcard", roots: nil), echo) {
+          address, _ in
+          let connect = {
+            try await Connection.connect(to: [address], on: group.next(), tls: client).close()
+          }
+          if isAccepted { return try await connect() }
+          #expect(
+            await error { try await connect() }?.message.contains("hostname mismatch") == true)
+        }
+      }
+    }
+
+    @Test(
+      "a command checks the IP address that it connects to",
+      arguments: zip(["address", "name"], [true, false]))
+    func commandAtAddress(certificate: String, isAccepted: Bool) async throws {
+      let certificates = try Certificates()
+      var client = try certificates.tls(server: .any)
+      client.verifiesHostNames = true
+      try await withTidyReactors { group in
+        try await withServer(on: group, tls: try certificates.tls(certificate, roots: nil), echo) {
+          address, _ in
+          for tls in [client.naming(address), client.naming(address.host)] {
+            let isConnected: Void? = try? await Connection.connect(
+              to: [address], on: group.next(), tls: tls
+            ).close()
+            #expect((isConnected != nil) == isAccepted)
+          }
         }
       }
     }

@@ -228,7 +228,7 @@ typedef struct cyc_listen_options {
   int backlog;
   cyc_sharing sharing;
   uint32_t frame_max;  ///< 0: stream connections; else framed, up to this size
-  cyc_tls *tls;        ///< NULL: none; retained while the listener is open
+  cyc_tls_use security;  ///< its `tls` is retained while the listener is open
   uint64_t user;
 } cyc_listen_options;
 
@@ -278,6 +278,9 @@ uint32_t cyc_connection_buffered(const cyc_reactor *reactor, uint64_t id);
 
 /// Overrides the option `keepalive_s` for one connection.
 void cyc_connection_set_keepalive(const cyc_reactor *reactor, uint64_t id, uint32_t idle_s);
+
+/// Whether the peer of an open connection has proved that it has one of the secrets.
+bool cyc_connection_has_shown_secret(const cyc_reactor *reactor, uint64_t id);
 
 /// The peer's address; false when the connection is gone.
 bool cyc_connection_peer(const cyc_reactor *reactor, uint64_t id, cyc_address *out);

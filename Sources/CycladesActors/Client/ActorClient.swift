@@ -60,8 +60,8 @@ final class ActorClient: Sendable {
       guard error.code == .notDone, !Task.isCancelled else { throw error }
       throw ReplicationError(
         .notDone,
-        "\(error.message). Check that `to` has peer addresses of running nodes and, if they use "
-          + "TLS, that `tls` is a certificate that they accept")
+        "\(error.message). Check that `to` has peer addresses of running nodes, and that `secret` "
+          + "or `tls` is what they accept")
     }
   }
 

@@ -23,17 +23,20 @@ extension ActorCluster {
   ///   - addresses: The `HOST:PORT` of some nodes, as in their `peers`.
   ///   - actors: The types that the client calls.
   ///   - options: Only `callTimeout` and `messageBytesMax` apply to a client.
-  ///   - tls: A certificate that the nodes accept. It needs the package trait `TLS`.
+  ///   - secret: The cluster's secret. By default, that in the file which `CYCLADES_SECRET_FILE` names.
+  ///   - tls: A certificate that the nodes accept.
   ///   - logger: Receives the client's log messages.
   /// - Throws: `notDone` if no node accepts the client within 10 seconds, or if they run no actors.
   public static func connect(
     cluster: String, to addresses: [String], actors: [any DurableActor.Type],
-    options: ActorOptions = ActorOptions(), tls: TLS? = nil, logger: Logger? = nil
+    options: ActorOptions = ActorOptions(), secret: Secret? = nil, tls: TLS? = nil,
+    logger: Logger? = nil
   ) async throws(ReplicationError) -> ActorCluster {
     try options.validate()
     let types = try ActorTypes(actors)
     var configuration = ReplicatedClientConfiguration(cluster: cluster, addresses: addresses)
     configuration.requestTimeout = options.callTimeout
+    configuration.secret = secret
     configuration.tls = tls
     if let logger { configuration.logger = logger }
     let client = try await ActorClient(configuration)

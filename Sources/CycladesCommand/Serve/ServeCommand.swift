@@ -49,6 +49,7 @@ struct ServeCommand: AsyncParsableCommand {
     let joined = try await settings.joinedCluster(logger)
     var configuration =
       try joined.map(settings.serverConfiguration(joining:)) ?? settings.serverConfiguration()
+    try configuration.resolveCredentials()
     try checkCertificate(of: configuration, logger)
     let assumption = try await AssumedShards(resolving: &configuration, logger: logger)
     StoreShard.tuneAllocator()

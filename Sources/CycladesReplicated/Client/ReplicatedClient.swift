@@ -13,7 +13,9 @@ public struct ReplicatedClientConfiguration: Sendable {
   public var addresses: [String]
   /// How long connecting, a command or a read may take; at most 30 minutes.
   public var requestTimeout = Duration.seconds(10)
-  /// A certificate that the nodes accept, as they do each other's. It needs the package trait `TLS`.
+  /// The cluster's secret. By default, that in the file which `CYCLADES_SECRET_FILE` names.
+  public var secret: Secret?
+  /// A certificate that the nodes accept, as they do each other's.
   public var tls: TLS?
   /// Receives the client's log messages.
   public var logger = Logger(label: "cyclades")
@@ -35,7 +37,7 @@ public struct ReplicatedClientConfiguration: Sendable {
     }
     for address in addresses { try ReplicationError.check(address: address, field: "addresses") }
     return try await ClientLink(
-      cluster: cluster, addresses: addresses, tls: tls, timeout: requestTimeout,
+      cluster: cluster, addresses: addresses, tls: tls, secret: secret, timeout: requestTimeout,
       connectTimeout: connectTimeout, logger: logger)
   }
 }

@@ -122,8 +122,8 @@ struct FolderRecovery {
       guard let reason = answering.tlsFailures[node] else { continue }
       throw refusal(
         .notDone,
-        "node \(node) is in `lost`, but may still run: \(address) answers (\(reason)). Set `tls` to "
-          + "a certificate that the nodes accept, or stop what listens there")
+        "node \(node) is in `lost`, but may still run: \(address) answers (\(reason)). Set `secret` or "
+          + "`tls` to what the nodes accept, or stop what listens there")
     }
   }
 

@@ -54,6 +54,11 @@ public struct ReplicaConfiguration: Sendable {
   /// same on all. Any certificate from those roots is accepted as a server. `nil`,
   /// the default, disables TLS.
   public var tls: TLS?
+  /// The cluster's secret. By default, that in the file which `CYCLADES_SECRET_FILE` names.
+  public var secret: Secret?
+  /// Whether other machines are served without ``secret`` or ``tls``; also set by
+  /// `CYCLADES_INSECURE=1`.
+  public var isInsecure = false
 
   /// Makes a configuration with default timing and limits.
   public init(cluster: String, node: NodeID, peers: [NodeID: SocketAddress], directory: String) {

@@ -90,7 +90,7 @@ package struct FoundingCheck: Sendable {
   }
 
   private func timeouts(_ reactor: ReactorConfiguration) -> FoundingProbe.Timeouts {
-    FoundingProbe.Timeouts(usesTLS: reactor.frameTLS != nil)
+    FoundingProbe.Timeouts(usesTLS: reactor.securing(reactor.frameTLS) != nil)
   }
 
   private func verdict(_ answers: [NodeID: Founding], _ logger: Logger)

@@ -29,7 +29,7 @@ extension ReplicaHost {
     return Watchdog.Configuration(
       heartbeat: heartbeat, cluster: cluster, share: configuration.share,
       electionTimeout: configuration.timing.electionTimeout,
-      tls: reactor.frameTLS(naming: configuration.peerListen))
+      tls: reactor.ownFrameTLS)
   }
 
   func acceptWatchdog(_ frame: Bytes) -> PeerIdentity? {

@@ -107,6 +107,11 @@ public final class ReplicaHost {
     makeMachine: @escaping (UInt32) -> any StateMachine
   ) throws(ReplicationError) {
     try configuration.validate()
+    do {
+      try reactor.requireCredentials(toListenOn: configuration.peerListen, as: "the peer port")
+    } catch {
+      throw ReplicationError(.badConfiguration, "\(error)")
+    }
     for (index, group) in configuration.groups.enumerated() where group.id != UInt32(index) {
       throw ReplicationError(.badConfiguration, "groups must be numbered 0, 1, 2… in order")
     }

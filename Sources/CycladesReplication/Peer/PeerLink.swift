@@ -369,7 +369,7 @@ extension PeerLink {
     else { return }
     let advice =
       reason == .tlsFailed
-      ? "" : "; check that this is its peer address, and that both nodes or neither use TLS"
+      ? "" : "; check that this is its peer address, and that both have the same secret or TLS"
     host.logger.warning(
       "cannot complete the handshake with a peer",
       metadata: [

@@ -166,7 +166,8 @@ final class ChangeProposer {
       return refusal.isTransient ? .pending(refusal.reason) : .refused(refusal.reason)
     }
     guard let (reason, at) = link.lastClose, at > call.beganAt else { return .pending(unreachable) }
-    return .unreachable("\(unreachable) (\(reason)): check that it runs, its address, and `tls`")
+    return .unreachable(
+      "\(unreachable) (\(reason)): check that it runs, its address, and its secret or `tls`")
   }
 
   private func propose(

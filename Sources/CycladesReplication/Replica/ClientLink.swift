@@ -19,11 +19,15 @@ package final class ClientLink: CallSink {
   ///
   /// - Parameter connectTimeout: For the first connection; by default `timeout`.
   package init(
-    cluster: String, addresses: [String], tls: TLS?, timeout: Duration,
+    cluster: String, addresses: [String], tls: TLS?, secret: Secret? = nil, timeout: Duration,
     connectTimeout: Duration? = nil, logger: Logger
   ) async throws(ReplicationError) {
     var configuration = ReactorConfiguration()
     configuration.frameTLS = tls
+    configuration.secret = secret
+    do { try configuration.readSecret() } catch {
+      throw ReplicationError(.badConfiguration, "\(error) (not done)")
+    }
     let (greetings, greeting) = AsyncStream<Result<Int, ReplicationError>>.makeStream()
     do {
       thread = try ReactorThread.start(name: "client", configuration: configuration, logger: logger)
@@ -214,7 +218,8 @@ final class ClientDialer: Endpoint {
     current = (current + 1) % addresses.count
     switch resolver.resolve(addresses[current]) {
     case .success(let address):
-      connection = reactor.connect(to: address, mode: PeerFrames.mode, endpoint: self)
+      connection = reactor.connect(
+        to: address, mode: PeerFrames.mode, tls: reactor.frameTLS(naming: address), endpoint: self)
       waitingSince = reactor.now
     case .failure(let error): lastFailure = "\(error)"
     case nil: break

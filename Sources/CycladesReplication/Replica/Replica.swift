@@ -67,8 +67,9 @@ public final class Replica: Sendable {
     for (peer, name) in configuration.peerNames.sorted(by: { $0.key < $1.key }) {
       try ReplicationError.check(address: name, field: "peerNames[\(peer)]")
     }
-    let founders = try await configuration.resolveFounders(logger: logger)
     var configuration = configuration
+    try configuration.resolveCredentials()
+    let founders = try await configuration.resolveFounders(logger: logger)
     if let check = try configuration.foundingCheck(founders: founders) {
       configuration.isJoining = try await check.mustJoin(
         reactor: configuration.reactor, logger: logger)

@@ -6,7 +6,24 @@ extension ReplicaConfiguration {
   package var reactor: ReactorConfiguration {
     var reactor = ReactorConfiguration()
     reactor.frameTLS = tls
+    reactor.secret = secret
+    reactor.isInsecure = isInsecure
     return reactor
+  }
+
+  /// Completes the credentials from the environment, and throws if the peer port would be open.
+  package mutating func resolveCredentials() throws(ReplicationError) {
+    var reactor = reactor
+    do {
+      try reactor.readSecret()
+      if let address = listen ?? peers[node] {
+        try reactor.requireCredentials(toListenOn: address, as: "the peer port")
+      }
+    } catch {
+      throw ReplicationError(.badConfiguration, "\(error) (not done)")
+    }
+    secret = reactor.secret
+    isInsecure = reactor.isInsecure
   }
 
   /// Starts a reactor thread for this replica.
@@ -60,7 +77,8 @@ extension ReplicaConfiguration {
     let (verdicts, verdict) = AsyncStream.makeStream(of: ClusterSearch.Verdict.self)
     let thread = try startThread(logger: logger) { reactor in
       try ClusterSearch(
-        host, names: peerNames, usesTLS: tls != nil, resolver: NameResolver(reactor),
+        host, names: peerNames, usesTLS: reactor.ownFrameTLS != nil,
+        resolver: NameResolver(reactor),
         reactor: reactor, logger: logger
       ) { verdict.yield($0) }.start()
     }

@@ -51,7 +51,7 @@ final class ClientListeners {
       endpoint.node = node
       listeners.append(
         try cluster.reactor.listen(
-          on: address, sharing: cluster.share.sharing, tls: cluster.configuration.tls,
+          on: address, sharing: cluster.share.sharing, tls: cluster.configuration.clientTLS,
           endpoint: endpoint))
     }
     var announcement = cluster.configuration.announcement(

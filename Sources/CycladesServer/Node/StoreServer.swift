@@ -128,6 +128,7 @@ public final class StoreServer: Sendable {
           + "without the Scripts trait")
     }
     var configuration = configuration
+    try configuration.resolveCredentials()
     configuration.memoryCeiling = SystemLimits().memoryBytes.map { $0 / 4 * 3 }
     try configuration.checkFounding(logger: logger)
     try SharedFolder.prepare(

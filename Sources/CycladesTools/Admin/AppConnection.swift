@@ -14,6 +14,8 @@ struct AppConnection: ParsableArguments {
       """, valueName: "name"))
   var app: String?
 
+  @OptionGroup var secret: CommandSecret
+
   /// Connects to one of the nodes that `--connect` names; `nil` without `--app`.
   ///
   /// - Parameter timeout: For connecting, and for each request.
@@ -24,15 +26,17 @@ struct AppConnection: ParsableArguments {
     }
     let addresses = connect.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
     for address in addresses { try ReplicationError.check(address: address, field: "--connect") }
-    let tls = try environmentTLS()
+    let tls = try environmentCertificates()
     do {
       return try await ClientLink(
         cluster: app, addresses: addresses, tls: tls, timeout: timeout,
         logger: Logger(label: "cyclades") { _ in SwiftLogNoOpLogHandler() })
+    } catch let error where error.code == .badConfiguration {
+      throw CommandFailure(error.message)
     } catch {
       throw CommandFailure(
         "\(error.message). Check that --app is the cluster's name and --connect a peer address. "
-          + "With TLS, set CYCLADES_TLS_ROOTS, and CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY "
+          + "If the cluster has a secret, use --secret-file. With TLS, set CYCLADES_TLS_ROOTS, and CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY "
           + "to a certificate that the nodes accept. If theirs lack the host of --connect, set "
           + "CYCLADES_TLS_SERVER_NAME")
     }

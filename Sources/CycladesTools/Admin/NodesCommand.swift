@@ -28,6 +28,8 @@ package struct NodesCommand: AsyncParsableCommand {
     )
     var connect: String
 
+    @OptionGroup var secret: CommandSecret
+
     func address() throws -> SocketAddress {
       do {
         return try SocketAddress(parsing: connect)

@@ -94,6 +94,7 @@ package struct ClusterCommand: AsyncParsableCommand {
   /// Each kind of port has a range of a hundred.
   private static let nodesMax = 99
 
+  @OptionGroup(title: "Security") var secret: SecretOptions
   @OptionGroup(title: "Security") var tls: TLSSettings
 
   func validate() throws {
@@ -118,7 +119,9 @@ package struct ClusterCommand: AsyncParsableCommand {
       throw CommandFailure(
         "cannot create the folder \(data). Choose a writable location with --data")
     }
-    let tls = try ownTLS()
+    var credentials = ReactorConfiguration()
+    try secret.apply(to: &credentials)
+    let tls = credentials.securing(try ownTLS())
     try await rejectOtherClusters(tls)
     let processes = NodeProcesses()
     onInterruption { _ in processes.isStopping.store(true, ordering: .releasing) }
@@ -197,7 +200,7 @@ package struct ClusterCommand: AsyncParsableCommand {
     arguments += keepTogether.map { "--keep-together=\($0)" }
     if let pipelineOrder { arguments += ["--pipeline-order", pipelineOrder] }
     if let maxValue { arguments += ["--max-value", maxValue] }
-    return arguments + tls.arguments
+    return arguments + secret.arguments + tls.arguments
   }
 
   /// Throws if nodes of another cluster listen on these ports: they would be mistaken for ours.

@@ -42,6 +42,11 @@ public struct ReactorConfiguration: Sendable {
   /// as the server, a process talks only to that system's processes. The default, `nil`, means no
   /// TLS.
   public var frameTLS: TLS?
+  /// The secret of those connections and listeners. With `frameTLS` too, a peer needs one of the two.
+  public var secret: Secret?
+  /// Whether they also work in plaintext, with peers that have neither. A cluster's ports beyond
+  /// loopback need `secret`, `frameTLS` with roots, or this.
+  public var isInsecure = false
 
   /// The system's send buffer of every connection; `nil`, the default, lets the system tune it.
   public var socketSendBufferBytes: Int?
@@ -75,7 +80,7 @@ public struct ReactorConfiguration: Sendable {
     return choice
   }
 
-  func tls(of mode: Mode) -> TLS? { mode == .stream ? nil : frameTLS }
+  func tls(of mode: Mode) -> TLS? { mode == .stream ? nil : securing(frameTLS) }
 
   func validate() throws(TransportError) {
     func check(_ holds: Bool, _ message: String) throws(TransportError) {

@@ -226,7 +226,8 @@ internal import CCycladesReactor
   ) throws(TransportError) -> (id: UInt64, address: SocketAddress) {
     var options = unsafe cyc_listen_options(
       address: address.cAddress, deadlines: deadlines.raw, backlog: Int32(clamping: backlog),
-      sharing: sharing.raw, frame_max: frameMaximum, tls: tls?.raw, user: user)
+      sharing: sharing.raw, frame_max: frameMaximum, security: tls?.use() ?? cyc_tls_use(),
+      user: user)
     var id: UInt64 = 0
     var bound = cyc_address()
     let result = withExtendedLifetime(tls) { unsafe cyc_listener_open(raw, &options, &id, &bound) }
@@ -244,8 +245,7 @@ internal import CCycladesReactor
     tls: TLS?, user: UInt64
   ) -> ConnectionID? {
     func connect(_ name: UnsafePointer<CChar>?) -> UInt64 {
-      let use = unsafe cyc_tls_use(
-        tls: tls?.raw, is_any: tls?.server == .any, name: name, or_address: tls?.server == .host)
+      let use = unsafe tls?.use(expecting: name) ?? cyc_tls_use()
       var options = unsafe cyc_connect_options(
         address: address.cAddress, deadlines: deadlines.raw, timeout_ns: timeout.nanosecondsClamped,
         frame_max: frameMaximum, security: use, user: user)
@@ -262,6 +262,10 @@ internal import CCycladesReactor
 
   func isOpen(_ connection: ConnectionID) -> Bool {
     unsafe cyc_connection_is_open(raw, connection.rawValue)
+  }
+
+  func hasShownSecret(_ connection: ConnectionID) -> Bool {
+    unsafe cyc_connection_has_shown_secret(raw, connection.rawValue)
   }
 
   /// Why a connection that is not open is being closed.

@@ -7,7 +7,7 @@ import Testing
 @testable import CycladesActorsTests
 
 extension ActorClientTests {
-  @Test(.enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  @Test
   func aClientNeedsACertificate() async throws {
     let nodes = try LoopbackNodes()
     try nodes.issueCertificates()

@@ -9,8 +9,7 @@ import Testing
 
 extension ActorClusterTests {
   @Test(
-    "calls cross TLS, and a node with a foreign certificate reaches no actor",
-    .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+    "calls cross TLS, and a node with a foreign certificate reaches no actor")
   func tls() async throws {
     let nodes = try LoopbackNodes()
     try nodes.issueCertificates()

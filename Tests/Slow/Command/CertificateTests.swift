@@ -37,7 +37,7 @@ extension Scratch {
 
 private let silent = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
-@Suite("Certificates", .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+@Suite("Certificates")
 struct CertificateTests {
   @Test("a key of another type than the certificate is refused, at the start and at renewal")
   func keyTypes() async throws {

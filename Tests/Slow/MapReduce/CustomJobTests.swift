@@ -289,8 +289,7 @@ struct CustomJobTests {
   }
 
   @Test(
-    "a record that traps is passed over also where processes speak TLS",
-    .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+    "a record that traps is passed over also where processes speak TLS")
   func securedCrashReport() throws {
     let folder = try TemporaryFolder()
     let script = "\(#filePath)/../../../certificates.sh"

@@ -11,7 +11,7 @@ private struct Counter: ReplicatedState, Codable {
 }
 
 @Suite(.timeLimit(.minutes(3))) struct TLSRecoveryTests {
-  @Test(.enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  @Test
   func aNodeThatFailsTheHandshakeIsNotLost() async throws {
     let nodes = try Nodes(2)
     let folder = nodes.folder

@@ -1,5 +1,6 @@
 import CycladesTools
 import CycladesServer
+import CycladesTransport
 
 /// A configuration file: one setting per line, as `name value` or `name = value`, named like the
 /// flags of `serve`.
@@ -23,13 +24,16 @@ struct ConfigurationFile {
 
     /// The same as command line arguments.
     var arguments: [String] {
-      value.hasPrefix("-") ? ["--\(name)=\(value)"] : ["--\(name)", value]
+      if name == "insecure" { return Bool(word: value) == true ? ["--insecure"] : [] }
+      return value.hasPrefix("-") ? ["--\(name)=\(value)"] : ["--\(name)", value]
     }
 
     var isPath: Bool { ConfigurationFile.paths.contains(name) }
   }
 
-  private static let paths = TLSSettings.names.union(["data", "password-file", "users-file"])
+  private static let paths = TLSSettings.names.union([
+    "data", "secret-file", "password-file", "users-file",
+  ])
 
   let path: String
   private(set) var settings: [Setting] = []
@@ -69,6 +73,9 @@ struct ConfigurationFile {
           } else {
             try SettingValue.parse(rest, name: name, isPath: Self.paths.contains(name))
           }
+        guard name != "insecure" || Bool(word: value) != nil else {
+          throw CommandFailure("'insecure' must be 'yes' or 'no'")
+        }
         settings.append(Setting(name: name, value: value, location: location))
       } catch {
         throw CommandFailure("\(location): \(error)")

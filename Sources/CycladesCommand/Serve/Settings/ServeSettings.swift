@@ -15,6 +15,7 @@ struct ServeSettings: ParsableArguments {
   @OptionGroup(title: "Cluster") var membership: MembershipOptions
   @OptionGroup(title: "Clients") var clients: ClientOptions
   @OptionGroup(title: "Memory") var memory: MemoryOptions
+  @OptionGroup(title: "Security") var secret: SecretOptions
   @OptionGroup(title: "Security") var access: AccessOptions
   @OptionGroup(title: "Security") var tls: TLSSettings
   @OptionGroup(title: "Monitoring") var monitoring: MonitoringOptions
@@ -28,7 +29,7 @@ struct ServeSettings: ParsableArguments {
     "announce-host", "announce-port", "announce-plain-port", "max-clients", "request-timeout",
     "announce-sentinel-port", "plain-mode", "notify-keyspace-events",
     "max-memory", "max-memory-policy", "max-value",
-    "password-file", "users-file",
+    "secret-file", "insecure", "password-file", "users-file",
     "http", "log-format",
     "reactors", "lease", "leaders", "pipeline-order", "io",
   ])
@@ -69,6 +70,7 @@ struct ServeSettings: ParsableArguments {
     take(\.node.zone)
     take(\.membership.evictAfter)
     take(\.clients.requestTimeout)
+    take(\.secret.secretFile)
     take(\.access.passwordFile)
     take(\.access.usersFile)
     take(\.clients.notifyKeyspaceEvents)
@@ -85,6 +87,7 @@ struct ServeSettings: ParsableArguments {
     take(\.node.logLevel)
     take(\.monitoring.http)
     take(\.monitoring.logFormat)
+    secret.insecure = secret.insecure || file.secret.insecure
     membership.keepTogether += file.membership.keepTogether
     return isChanged || !file.membership.keepTogether.isEmpty
   }
@@ -131,11 +134,12 @@ struct ServeSettings: ParsableArguments {
         "--join gets the other nodes from the cluster, so --peers may list only this node")
     }
     let password = try access.passwordFile.map(Self.password(in:))
+    let tls = try clientTLS()
     let saved = try? JoinedCluster(savedIn: data)
     do {
       // A new node has no other source, so it waits out a long command or a stall.
       let report = try await StatusReport.fetch(
-        from: try SocketAddress(parsing: join), password: password, tls: try tls.asClient(),
+        from: try SocketAddress(parsing: join), password: password, tls: tls,
         timeout: .seconds(saved == nil ? 30 : 2))
       try await rejectDuplicateID(id, in: report, password)
       return JoinedCluster(report, without: id)
@@ -153,6 +157,13 @@ struct ServeSettings: ParsableArguments {
     }
   }
 
+  /// The settings with which this node connects to another's client port.
+  private func clientTLS() throws -> TLS? {
+    var credentials = ReactorConfiguration()
+    try secret.apply(to: &credentials)
+    return credentials.securing(try tls.asClient() ?? environmentCertificates())
+  }
+
   /// Throws if a node with this ID is already running: the others would mistake this one for it.
   private func rejectDuplicateID(
     _ id: UInt32, in report: StatusReport, _ password: String?
@@ -160,7 +171,7 @@ struct ServeSettings: ParsableArguments {
     // A node whose machine is gone may appear connected for a while, but does not answer.
     guard let address = report.nodes.first(where: { $0.id == id })?.plainAddress,
       let other = try? await StatusReport.fetch(
-        from: try SocketAddress(parsing: address), password: password, tls: try tls.asClient()),
+        from: try SocketAddress(parsing: address), password: password, tls: try clientTLS()),
       other.node == id, other.cluster == report.cluster
     else { return }
     throw CommandFailure(
@@ -261,6 +272,7 @@ struct ServeSettings: ParsableArguments {
     if let passwordFile = access.passwordFile {
       configuration.password = try Self.password(in: passwordFile)
     }
+    try secret.apply(to: &configuration.reactor)
     configuration.reactor.frameTLS = try tls.forPeers()
     configuration.tls = try tls.forClients()
     if let maxClients = clients.maxClients { configuration.maximumClients = maxClients }

@@ -91,7 +91,8 @@ final class NodeChange {
     if elapsed >= min(requestTimeout, timeout) {
       return fail(
         .notDone,
-        "it is not reachable at \(address); start it first, with this cluster's name and TLS")
+        "it is not reachable at \(address); start it first, with this cluster's name and secret or TLS"
+      )
     }
     client.later(after: Self.pollInterval) { self.awaitConnection(at: address, then: command) }
   }

@@ -22,6 +22,8 @@ package struct RestoreCommand: AsyncParsableCommand {
     help: ArgumentHelp("The address of any node of the target cluster.", valueName: "host:port"))
   var connect: String?
 
+  @OptionGroup var secret: CommandSecret
+
   @Option(
     help: ArgumentHelp(
       """

@@ -36,6 +36,8 @@ package struct ImportCommand: AsyncParsableCommand {
     help: ArgumentHelp("The address of any node of the target cluster.", valueName: "host:port"))
   var connect: String
 
+  @OptionGroup var secret: CommandSecret
+
   @Flag(help: "Keep applying the server's changes until interrupted.")
   var follow = false
 
