@@ -557,6 +557,7 @@ growth: tools build ## Grow a cluster with --shards auto from three nodes to six
 .PHONY: chart
 chart: package ## Build the image, and run the Helm chart's pods from it in namespaces; needs root.
 	@.ci/setup engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
+	$(OPERATING) timeout 600 Tests/Jobs/engines.sh "$(TOOLS)/engines" Tests/Chart/releases.py
 	Tests/Chart/image.sh .build/package .build/image
 	$(OPERATING) IMAGE=.build/image/root timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" Tests/Chart/chart.py $(ARGS)
 

@@ -14,7 +14,7 @@ COPY --from=build /cyclades/Examples/CartServer/.build/release/CartServer /
 COPY --from=build /usr/libexec/swift/linux/swift-backtrace-static /
 
 FROM ${BASE}
-# The libraries of Cyclades and of its traits HTTP and TLS. Operators use curl to scale down.
+# The libraries of Cyclades and of its trait HTTP. curl stores the secrets, and operators use it to scale down.
 RUN apt-get update \
   && apt-get install -y --no-install-recommends liburing2 libxxhash0 libmicrohttpd12 libssl3 curl \
   && rm -rf /var/lib/apt/lists/* \

@@ -5,7 +5,8 @@ import PackageDescription
 let package = Package(
   name: "cart-server",
   dependencies: [
-    .package(name: "cyclades", path: "../..", traits: ["HTTP", "ServiceLifecycle", "TLS"]),
+    .package(name: "cyclades", path: "../..", traits: ["HTTP", "ServiceLifecycle"]),
+    .package(url: "https://github.com/apple/swift-async-algorithms", from: "1.0.0"),
     .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.0.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
   ],
@@ -13,6 +14,7 @@ let package = Package(
     .executableTarget(
       name: "CartServer",
       dependencies: [
+        .product(name: "AsyncAlgorithms", package: "swift-async-algorithms"),
         .product(name: "CycladesActors", package: "cyclades"),
         .product(name: "Hummingbird", package: "hummingbird"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

@@ -11,7 +11,7 @@ replicas: 3
 # The first pods found the cluster, and later ones join it. Odd, at least 3, and fixed at installation.
 founders: 3
 # With existing, founders that have lost their volumes never found a second cluster. If this is empty, it is new at
-# the installation, and existing from the first upgrade of a running cluster on.
+# the installation, and existing from the first upgrade of a running cluster on. Required by `helm template` and Argo CD.
 clusterState: ""
 # A power of two or auto, fixed at installation. More than three nodes add capacity only with several shards.
 shards: 1
@@ -23,6 +23,20 @@ settings:
 storage:
   size: 10Gi
   className: ""
+
+credentials:
+  # A Secret with the cluster's `secret` and the clients' `password`. By default, the chart makes one.
+  # Required by `helm template` and Argo CD.
+  secret: ""
+
+# Also serves nodes and clients that have no credential, as the upgrade of a cluster without any needs.
+insecure: false
+
+networkPolicy:
+  enabled: true
+  # Who reaches the Redis ports and the HTTP port, as in the `from` of a NetworkPolicy. By default everyone.
+  clients: []
+  scrapers: []
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it.

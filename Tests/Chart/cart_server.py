@@ -12,7 +12,7 @@ import unittest
 
 from control_plane import start_control_plane
 from harness import wait_for
-from kubelet import Kubelet, api
+from kubelet import Kubelet, api, secret
 from nodes import ROOT, NodeTest, get
 
 
@@ -66,7 +66,7 @@ class CartServerTest(NodeTest):
             pods = self.pods()
             if len(pods) != count or any(pod in gone or not pod.is_ready for pod in pods):
                 return False
-            code, body = get(pods[0].address, 7301, "/status.json")
+            code, body = get(pods[0].address, 7301, "/status.json", f"default:{secret('carts')['password']}")
             if code != 200:
                 return False
             status = json.loads(body)
@@ -83,7 +83,7 @@ class CartServerTest(NodeTest):
         self.run_program("kubectl", "scale", "statefulset", "carts", f"--replicas={count}")
 
     def test_life_of_a_cluster(self):
-        start_control_plane(self, "10.77.0.1", "statefulset,disruption,pvc-protection")
+        start_control_plane(self, "10.77.0.1", "statefulset,job,ttl-after-finished,disruption,pvc-protection")
         self.run_program("kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
         self.kubelet = Kubelet(self)
         self.shopper = Shopper(self.kubelet)
@@ -93,6 +93,8 @@ class CartServerTest(NodeTest):
         self.run_program("kubectl", "apply", "-f", ROOT / "Examples/CartServer/kubernetes.yaml")
         self.scale(3)
         self.expect("founded", 3)
+        credentials = secret("carts")
+        self.assertEqual(get(self.pods()[0].address, 7301, "/metrics")[0], 401)
         self.run_program("kubectl", "create", "configmap", "carts", "--from-literal=cluster-state=existing")
 
         # The kubelet fails unless SIGTERM ends each pod with 0.
@@ -113,6 +115,8 @@ class CartServerTest(NodeTest):
         self.scale(5)
         self.run_program("kubectl", "apply", "-f", ROOT / "Examples/CartServer/kubernetes.yaml")
         self.expect("scaled to 5", 5)
+        self.wait(lambda: not self.run_program("kubectl", "get", "jobs", "--output=name"))
+        self.assertEqual(secret("carts"), credentials)
         for node in (5, 4):
             removal = founders[0].execute(["curl", "--fail-with-body", "-X", "DELETE", f"localhost:8081/nodes/{node}"])
             self.assertEqual(removal.wait(600), 0, removal.log.read_text())

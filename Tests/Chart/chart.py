@@ -8,12 +8,13 @@ import sys
 import threading
 import time
 import unittest
+from pathlib import Path
 
 import boto3
 import redis
 from control_plane import start_control_plane
 from harness import wait_for
-from kubelet import GATEWAY, UNVERIFIED, Kubelet, api
+from kubelet import GATEWAY, UNVERIFIED, Kubelet, api, secret
 from nodes import ROOT, NodeTest, get
 from redis.backoff import NoBackoff
 from redis.retry import Retry
@@ -22,6 +23,7 @@ from support import CYCLADES
 CHART = ROOT / "Packaging/helm"
 NAME = "db-cyclades"
 DOMAIN = f"{NAME}-nodes.default.svc.cluster.local"
+OFFLINE = ["helm", "template", CHART, "--set=clusterState=new,credentials.secret=mine"]
 
 
 class Load(threading.Thread):
@@ -56,17 +58,29 @@ class ChartTest(NodeTest):
             ("replicaCount=5", "set replicas"),
             ("shards=3", "power of two"),
             ("settings.data=/other", "settings.data"),
+            ("settings.secret-file=/other", "settings.secret-file"),
+            ("insecure=no", "insecure is 'no'"),
+            ("clusterState=", "Set clusterState"),
+            ("credentials.secret=", "Set credentials.secret"),
             ("backup.destination=/backups", "s3://BUCKET"),
             ("backup.destination=s3://a", "backup.secret"),
         ]:
-            self.assertIn(words, self.run_program("helm", "template", CHART, "--set", values, code=1))
-        self.run_program("helm", "template", CHART, "--values", self.write("empty.yaml", "settings:\n"))
-        self.assertIn('value: "auto"', self.run_program("helm", "template", CHART, "--set", "shards=auto"))
+            self.assertIn(words, self.run_program(*OFFLINE, "--set", values, code=1))
+        self.run_program(*OFFLINE, "--values", self.write("empty.yaml", "settings:\n"))
+        self.assertIn('value: "auto"', self.run_program(*OFFLINE, "--set", "shards=auto"))
         values = self.write("values.yaml", "settings: {max-memory: 4000000000}\nimage: {tag: 2}")
-        self.assertIn("--max-memory=4000000000", self.run_program("helm", "template", CHART, "--values", values))
+        self.assertIn("--max-memory=4000000000", self.run_program(*OFFLINE, "--values", values))
+
+    def test_rendering_without_a_cluster_makes_no_secret(self):
+        text = self.run_program(*OFFLINE)
+        self.assertEqual(text, self.run_program(*OFFLINE))
+        self.assertNotIn("kind: Secret", text)
+        self.assertNotIn("founded:", text)
+        self.assertIn("kind: NetworkPolicy", text)
+        self.assertIn('founded: "true"', self.run_program(*OFFLINE, "--set=clusterState=existing"))
 
     def test_jobs_have_resources(self):
-        text = self.run_program("helm", "template", CHART, "--set", "backup.destination=s3://a,backup.secret=s")
+        text = self.run_program(*OFFLINE, "--set", "backup.destination=s3://a,backup.secret=s")
         self.assertEqual(text.count('resources: {"limits"'), 2)
         self.assertIn("activeDeadlineSeconds: 43200", text)
 
@@ -209,10 +223,39 @@ class ChartTest(NodeTest):
         self.check_keys(node.client(decode_responses=True), acknowledged)
 
     def check_defaults(self):
-        self.run_program("helm", "install", "cyclades", CHART)
-        self.wait(lambda: len(self.kubelet.endpoints("cyclades")) == 3)
-        with redis.Redis(self.kubelet.endpoints("cyclades")[0].address) as client:
-            self.assertEqual(client.incr("key"), 1)
+        def ready(gone=()):
+            pods = self.kubelet.endpoints("cyclades")
+            return len(pods) == 3 and not set(pods) & set(gone)
+
+        def helm(*words):
+            process = self.start("helm", *words)
+            self.wait(lambda: process.poll() is not None)
+            self.assertEqual(process.returncode, 0, process.log.read_text())
+
+        def increment(**login):
+            with redis.Redis(self.kubelet.endpoints("cyclades")[0].address, **login) as client:
+                return client.incr("key")
+
+        helm("install", "cyclades", CHART)
+        self.wait(ready)
+        password = secret("cyclades-credentials")["password"]
+        self.assertRaises(redis.AuthenticationError, increment)
+        self.assertEqual(increment(password=password), 1)
+        address = self.kubelet.endpoints("cyclades")[0].address
+        self.assertEqual(get(address, 7301, "/metrics")[0], 401)
+        self.assertEqual(get(address, 7301, "/metrics", f"default:{password}")[0], 200)
+
+        # The fourth node joins, and the rollback drains it, with the secret alone.
+        helm("upgrade", "cyclades", CHART, "--set=replicas=4")
+        self.wait(lambda: len(self.kubelet.endpoints("cyclades")) == 4)
+        helm("rollback", "cyclades", 1)
+        self.wait(ready)
+        old = self.kubelet.endpoints("cyclades")
+        self.kill(old)
+        self.wait(lambda: ready(gone=old))
+        for pod in self.kubelet.endpoints("cyclades"):
+            self.assertIn(b"--cluster-state\0existing", Path(f"/proc/{pod.process.pid}/cmdline").read_bytes())
+        self.assertEqual(increment(password=password), 2)
 
 
 if __name__ == "__main__":

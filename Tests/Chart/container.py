@@ -29,6 +29,8 @@ def refuse_io_uring():
 
 
 def main(root, mounts, user, command, env):
+    # In the image, /var/run is an absolute link, which would lead out of it.
+    mounts = {target.replace("/var/run/", "/run/"): source for target, source in mounts.items()}
     for target, source in mounts.items():
         if os.path.isdir(source):
             os.makedirs(root + target, exist_ok=True)

@@ -13,9 +13,11 @@ import threading
 import time
 from pathlib import Path
 
+from harness import wait_for
 from nodes import get
 
 GATEWAY = "10.88.0.1"
+API_NAME = "kubernetes.default.svc"
 ZONE = "topology.kubernetes.io/zone"
 IMAGE = str(Path(os.environ["IMAGE"]).resolve())
 # Neither the test's API server nor a probed pod is verified.
@@ -35,7 +37,7 @@ def api(path, method="GET", body=None):
 
 
 def secret(name):
-    return {key: base64.b64decode(value).decode() for key, value in api(f"secrets/{name}")["data"].items()}
+    return {key: base64.b64decode(value).decode() for key, value in api(f"secrets/{name}").get("data", {}).items()}
 
 
 def ip(*commands):
@@ -55,6 +57,18 @@ class Pod:
     def is_selected_by(self, selector):
         return selector.items() <= self.metadata["labels"].items()
 
+    def files(self, volume):
+        if "projected" in volume:
+            request = {"kind": "TokenRequest", "apiVersion": "authentication.k8s.io/v1", "spec": {}}
+            token = api(f"serviceaccounts/{self.spec['serviceAccountName']}/token", "POST", request)["status"]["token"]
+            roots = (self.kubelet.test.folder / "certificates/apiserver.crt").read_text()
+            return {"token": token, "namespace": "default", "ca.crt": roots}
+        if "secret" not in volume:
+            return {}
+        name, keys = volume["secret"]["secretName"], {item["key"] for item in volume["secret"].get("items", [])}
+        wait_for(lambda: time.sleep(0.3) or keys <= secret(name).keys(), f"the keys of the Secret {name}")
+        return secret(name)
+
     def volume(self, name):
         (volume,) = (one for one in self.spec["volumes"] if one["name"] == name)
         folder, group = self.folder / name, self.spec["securityContext"]["fsGroup"]
@@ -63,9 +77,9 @@ class Pod:
         folder.mkdir(parents=True, exist_ok=True)
         os.chown(folder, 0, group)
         folder.chmod(0o2770)
-        for key, text in (secret(volume["secret"]["secretName"]) if "secret" in volume else {}).items():
+        for key, text in self.files(volume).items():
             (folder / key).write_text(text)
-            (folder / key).chmod(volume["secret"]["defaultMode"])
+            (folder / key).chmod((volume.get("secret") or volume["projected"])["defaultMode"])
         return str(folder)
 
     def environment(self):
@@ -74,7 +88,7 @@ class Pod:
         env = {"PATH": "/usr/local/bin:/usr/bin:/bin", "HOSTNAME": self.name}
         for source in self.container.get("envFrom", []):
             env |= secret(source["secretRef"]["name"])
-        for variable in self.container["env"]:
+        for variable in self.container.get("env", []):
             match variable.get("valueFrom"):
                 case {"fieldRef": field}:
                     env[variable["name"]] = fields[field["fieldPath"]]
@@ -82,7 +96,7 @@ class Pod:
                     env[variable["name"]] = secret(entry["name"])[entry["key"]]
                 case {"configMapKeyRef": entry}:
                     for item in api("configmaps")["items"]:
-                        if item["metadata"]["name"] == entry["name"]:
+                        if item["metadata"]["name"] == entry["name"] and entry["key"] in item["data"]:
                             env[variable["name"]] = item["data"][entry["key"]]
                 case None:
                     env[variable["name"]] = variable.get("value", "")
@@ -165,6 +179,8 @@ class Kubelet:
         subprocess.run(["umount", "/etc/hosts"], check=True)
         subprocess.run(["mount", "--bind", test.write("hosts", "127.0.0.1 localhost"), "/etc/hosts"], check=True)
         ip("link add pods up address 02:00:00:00:00:01 type bridge", f"address add {GATEWAY}/24 dev pods")
+        # As kube-proxy does for the Service `kubernetes`.
+        test.start("socat", f"TCP-LISTEN:443,bind={GATEWAY},fork", "TCP:127.0.0.1:6443")
         self.spawn("the kubelet", self.watch)
 
     def spawn(self, name, body):
@@ -186,7 +202,7 @@ class Kubelet:
         ]
 
     def publish_names(self):
-        lines = ["127.0.0.1 localhost"] + [
+        lines = ["127.0.0.1 localhost", f"{GATEWAY} {API_NAME}"] + [
             f"{pod.address} {pod.spec['hostname']}.{pod.spec['subdomain']}.default.svc.cluster.local "
             f"{pod.spec['hostname']}.{pod.spec['subdomain']}"
             for pod in self.pods.values()

@@ -3,6 +3,7 @@
 import os
 import shutil
 import sys
+import urllib.request
 from urllib.parse import quote
 
 from harness import Processes, free_port, wait_for
@@ -10,6 +11,14 @@ from replicated_examples import expect, fetch
 from selenium import webdriver
 
 USER, ITEM = "<b>Zoë</b> & co", "<img src=x onerror='document.title=1'>&amp;\n"
+
+
+def check_stream():
+    """A proxy must neither buffer the events nor find the stream idle."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open("http://127.0.0.1:17411/events/nobody", timeout=30) as stream:
+        expect(stream.headers["X-Accel-Buffering"], "no")
+        expect([stream.readline() for _ in range(4)], [b"retry: 1000\n", b"data: {}\n", b"\n", b":\n"])
 
 
 def run(processes, program):
@@ -33,6 +42,7 @@ def run(processes, program):
         start(node)
     for node in nodes:
         await_ready(node)
+    check_stream()
     options = webdriver.ChromeOptions()
     for flag in ("headless", "no-sandbox", "no-proxy-server", "disable-dev-shm-usage", "disable-gpu"):
         options.add_argument(f"--{flag}")

@@ -27,6 +27,7 @@ def start_control_plane(test, address, controllers):
         "kube-apiserver",
         "--etcd-servers=http://127.0.0.1:2379",
         "--cert-dir=certificates",
+        "--authorization-mode=RBAC",
         "--token-auth-file=tokens",
         "--service-account-key-file=key.pem",
         "--service-account-signing-key-file=key.pem",

@@ -22,6 +22,9 @@ trap clean EXIT
 fail() { echo "error: $*; $(tail "$folder"/log-* 2>&1)" >&2; exit 1; }
 
 port=$((20000 + RANDOM % 10000))
+head -c 32 /dev/urandom | base64 | install -m 600 /dev/stdin "$folder/secret"
+echo password | install -m 600 /dev/stdin "$folder/password"
+export CYCLADES_SECRET_FILE=$folder/secret
 touch "$folder/hosts"
 mount --bind "$folder/hosts" /etc/hosts
 # Nobody outside is asked.
@@ -36,6 +39,7 @@ name() {
 start() {
   "$cyclades" serve --id "$1" --data "$folder/data-$1" --listen "0.0.0.0:$((port + $1))" \
     --plain "node$1:$((port + 10))" --peers "1=node1:$((port + 20)),2=node2:$((port + 20))" \
+    --secret-file "$folder/secret" --password-file "$folder/password" \
     --announce-host "node$1" --announce-port "$((port + $1))" >"$folder/log-$1" 2>&1 &
   nodes+=($!)
   for _ in $(seq 100); do
@@ -63,7 +67,7 @@ for _ in $(seq 100); do
 done
 "$cyclades" status --check --connect "node1:$((port + 10))" >/dev/null || fail "the nodes do not find each other"
 exec 3<>"/dev/tcp/127.0.0.2/$((port + 1))"
-printf 'CLUSTER NODES\r\nQUIT\r\n' >&3
+printf 'AUTH password\r\nCLUSTER NODES\r\nQUIT\r\n' >&3
 timeout 10 cat <&3 >"$folder/told"
 for node in 1 2; do
   grep -q " node$node:$((port + node))@" "$folder/told" \

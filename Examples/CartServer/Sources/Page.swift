@@ -1,3 +1,4 @@
+import AsyncAlgorithms
 import CycladesActors
 import Foundation
 import Hummingbird
@@ -12,20 +13,27 @@ func addPage(to router: Router<BasicRequestContext>, _ cluster: ActorCluster) {
   }
   router.get("events/:user") { request, context in
     let changes = try cluster.watch(Cart.self, context.text("user")) { try await $0.items() }
+    // JSON has no line break, which would end the event.
+    let events = changes.map { items in
+      "retry: 1000\ndata: \(String(decoding: try JSONEncoder().encode(items), as: UTF8.self))\n\n"
+    }
+    // Proxies close a silent stream, nginx after a minute. Browsers ignore this comment.
+    let heartbeats = AsyncTimerSequence.repeating(every: .seconds(15)).map { _ in ":\n\n" }
     let body = ResponseBody { writer in
       // The watch ends when the browser leaves, or this instance stops. A browser then reconnects.
       try await request.body.consumeWithCancellationOnInboundClose { _ in
-        for try await items in changes.cancelOnGracefulShutdown() {
-          // JSON has no line break, which would end the event.
-          let json = String(decoding: try JSONEncoder().encode(items), as: UTF8.self)
-          try await writer.write(ByteBuffer(string: "retry: 1000\ndata: \(json)\n\n"))
+        for try await text in merge(events, heartbeats).cancelOnGracefulShutdown() {
+          try await writer.write(ByteBuffer(string: text))
         }
       }
       try await writer.finish(nil)
     }
-    return Response(
+    var response = Response(
       status: .ok, headers: [.contentType: "text/event-stream", .cacheControl: "no-store"],
       body: body)
+    // Otherwise nginx holds events back until its buffer is full.
+    response.headers[.init("X-Accel-Buffering")!] = "no"
+    return response
   }
 }
 

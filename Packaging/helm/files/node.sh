@@ -4,7 +4,7 @@ id=$((${POD##*-} + 1))
 if ((id <= FOUNDERS)); then
   peers=$(for each in $(seq "$FOUNDERS"); do echo "$each=$(host "$each"):7201"; done | paste -sd,)
   set -- --peers "$peers" --cluster "$CLUSTER" --shards "$SHARDS" ${SPARE_SHARDS:+--spare-shards "$SPARE_SHARDS"} "$@"
-  if [[ $CLUSTER_STATE == existing ]]; then set -- --cluster-state existing "$@"; fi
+  if [[ $CLUSTER_STATE == existing || ${FOUNDED:-} == true ]]; then set -- --cluster-state existing "$@"; fi
 else
   # Process 1 ignores the signals that it does not handle.
   trap exit TERM

@@ -17,6 +17,23 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end }}
 
+{{/* These are empty for no. With --reuse-values, values that an earlier chart lacked are missing. */}}
+{{- define "cyclades.hasPassword" -}}
+{{ if not (or .Values.users.secret (hasKey (.Values.settings | default dict) "tls-client-roots")) }}yes{{ end }}
+{{- end }}
+
+{{/* The Secret with the cluster's secret and the password, unless certificates and users replace both. */}}
+{{- define "cyclades.credentials" -}}
+{{- if or (not .Values.tls.secret) (include "cyclades.hasPassword" .) -}}
+{{ (.Values.credentials).secret | default (print (include "cyclades.name" .) "-credentials") }}
+{{- end }}
+{{- end }}
+
+{{/* Under `helm template` and Argo CD, lookup finds nothing. An API server returns a list, if only an empty one. */}}
+{{- define "cyclades.seesCluster" -}}
+{{ if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}yes{{ end }}
+{{- end }}
+
 {{/* What the pods of nodes and of jobs share. */}}
 {{- define "cyclades.pod" -}}
 automountServiceAccountToken: false
@@ -37,6 +54,9 @@ volumes:
   {{- with (index $.Values $name).secret }}
   - {name: {{ $name }}, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
   {{- end }}
+  {{- end }}
+  {{- with include "cyclades.credentials" . }}
+  - {name: credentials, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
   {{- end }}
 {{- end }}
 
@@ -72,6 +92,9 @@ volumeMounts:
   {{- if .Values.users.secret }}
   - {name: users, mountPath: /etc/cyclades/users, readOnly: true}
   {{- end }}
+  {{- if include "cyclades.credentials" . }}
+  - {name: credentials, mountPath: /etc/cyclades/credentials, readOnly: true}
+  {{- end }}
 env:
   - {name: CLUSTER, value: {{ include "cyclades.name" . | quote }}}
   - {name: DOMAIN, value: {{ include "cyclades.domain" . | quote }}}
@@ -80,6 +103,8 @@ env:
   - {name: SHARDS, value: {{ .Values.shards | quote }}}
   - {name: SPARE_SHARDS, value: {{ get (.Values.settings | default dict) "spare-shards" | quote }}}
   - {name: CLUSTER_STATE, valueFrom: {configMapKeyRef: {name: {{ include "cyclades.name" . | quote }}, key: cluster-state}}}
+  - name: FOUNDED
+    valueFrom: {configMapKeyRef: {name: {{ include "cyclades.name" . }}-founded, key: founded, optional: true}}
   - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
   - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
   - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
@@ -88,6 +113,15 @@ env:
   - {name: CYCLADES_TLS_ROOTS, value: /etc/cyclades/tls/ca.crt}
   - {name: CYCLADES_TLS_CERTIFICATE, value: /etc/cyclades/tls/tls.crt}
   - {name: CYCLADES_TLS_KEY, value: /etc/cyclades/tls/tls.key}
+  {{- if include "cyclades.hasPassword" . }}
+  - name: CYCLADES_PASSWORD
+    valueFrom: {secretKeyRef: {name: {{ include "cyclades.credentials" . | quote }}, key: password}}
+  {{- end }}
+  {{- else }}
+  - {name: CYCLADES_SECRET_FILE, value: /etc/cyclades/credentials/secret}
+  {{- end }}
+  {{- if .Values.insecure }}
+  - {name: CYCLADES_INSECURE, value: "1"}
   {{- end }}
   {{- with .Values.users.secret }}
   - {name: CYCLADES_USER, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: username}}}

@@ -6,10 +6,12 @@ metadata:
   annotations:
     cyclades/founders: {{ int .Values.founders | quote }}
     cyclades/shards: {{ .Values.shards | quote }}
+    cyclades/credentials: {{ include "cyclades.credentials" . | quote }}
+    cyclades/insecure: {{ .Values.insecure | default false | quote }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ include "cyclades.name" . }}-nodes
-  # No pod is ready without a quorum, so all must start at once. A rollout still replaces one at a time.
+  # No pod is ready until all founders run, so they must start at once. A rollout still replaces one at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "cyclades.selector" . | nindent 6 }}
@@ -37,6 +39,13 @@ spec:
             - --tls-certificate=/etc/cyclades/tls/tls.crt
             - --tls-key=/etc/cyclades/tls/tls.key
             - --tls-roots=/etc/cyclades/tls/ca.crt
+            {{- else }}
+            - --secret-file=/etc/cyclades/credentials/secret
+            {{- end }}
+            {{- if .Values.insecure }}
+            - --insecure
+            {{- else if include "cyclades.hasPassword" . }}
+            - --password-file=/etc/cyclades/credentials/password
             {{- end }}
             {{- if .Values.users.secret }}
             - --users-file=/etc/cyclades/users/users.acl
@@ -51,7 +60,7 @@ spec:
             - {name: peer, containerPort: 7201}
             - {name: http, containerPort: 7301}
           {{- $scheme := empty .Values.tls.secret | ternary "HTTP" "HTTPS" }}
-          # A joining pod first waits for a founder.
+          # A founder passes while it waits for the others. A joining pod first waits for a founder.
           startupProbe:
             httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
