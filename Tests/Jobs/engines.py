@@ -434,17 +434,20 @@ class EngineTest(JobTest):
         self.assertIn('"workersLost":1', job.log.read_text())
         wait_for(is_clean)
 
-        for number in (signal.SIGINT, signal.SIGKILL):
+        self.write("mine", "a" * 32)
+        for number, secret in ((signal.SIGINT, "--insecure"), (signal.SIGKILL, "--secret-file mine")):
             job = self.start_job(
-                f"stream --mapper 'sleep 100' {flags} --output stopped"
+                f"stream --mapper 'sleep 100' {flags} --output stopped {secret}"
             )
             command = (
                 Path(f"/proc/{wait_for(workers)[0]}/cmdline").read_text().split("\0")
             )
             self.fails(
                 f"sort --input text --output other --cluster {command[4]}",
-                "different build",
+                "requires the cluster's secret",
             )
+            result = self.attempt(f"list --cluster {command[4]} --secret-file mine")
+            self.assertEqual(result.returncode, 0 if "mine" in secret else 1, self.errors)
             job.send_signal(number)
             job.wait(60)
             wait_for(is_clean)
@@ -463,9 +466,13 @@ class EngineTest(JobTest):
     def run_pod(self, pod):
         """Does the work of a kubelet and of the cluster's DNS, with a process in place of a container."""
         (container,), (secret,) = pod["spec"]["containers"], self.kubectl("secrets")
-        self.assertEqual(
-            container["envFrom"][0]["secretRef"]["name"], secret["metadata"]["name"]
-        )
+        data = {name: base64.b64decode(value).decode() for name, value in secret["data"].items()}
+        self.assertNotIn(data["secret"], json.dumps(pod))
+        volume, mount = pod["spec"]["volumes"][-1], container["volumeMounts"][-1]
+        self.assertEqual((volume["name"], volume["secret"]["secretName"]), (mount["name"], secret["metadata"]["name"]))
+        Path(mount["mountPath"]).mkdir(exist_ok=True)
+        for item in volume["secret"]["items"]:
+            os.replace(self.write("/run/new", data[item["key"]]), Path(mount["mountPath"], item["path"]))
         (service,) = (
             one
             for one in self.kubectl("services")
@@ -480,11 +487,14 @@ class EngineTest(JobTest):
                 f"{pod['spec']['hostname']}.{pod['spec']['subdomain']}",
                 file=hosts,
             )
-        env = {
-            name: base64.b64decode(value).decode()
-            for name, value in secret["data"].items()
-        }
+        env = {}
         for variable in container["env"]:
+            if "valueFrom" not in variable:
+                env[variable["name"]] = variable.get("value", "")
+                continue
+            if entry := variable["valueFrom"].get("secretKeyRef"):
+                env[variable["name"]] = data[entry["key"]]
+                continue
             path = variable["valueFrom"]["fieldRef"]["fieldPath"]
             env[variable["name"]] = (
                 ADDRESS
@@ -541,14 +551,17 @@ class EngineTest(JobTest):
 
     def test_kubernetes(self):
         start_control_plane(self, ADDRESS, "job")
+        subprocess.run(["mount", "--types", "tmpfs", "none", "/run"], check=True)
+        self.addCleanup(subprocess.run, ["umount", "--lazy", "/run"], check=True)
         self.moto()
         code, log = self.run_in_pods(
             "wordcount --input s3://data/in --output s3://data/out --partitions 1"
         )
         self.assertEqual(code, 0, log)
         self.assertTrue(list(self.objects("out/part-").values()) == self.expected)
+        self.write("mine", "a" * 32)
         code, log = self.run_in_pods(
-            "sort --input s3://data/none --output s3://data/other"
+            "sort --input s3://data/none --output s3://data/other --secret-file mine"
         )
         self.assertEqual(code, 1)
         self.assertIn("no object", log)

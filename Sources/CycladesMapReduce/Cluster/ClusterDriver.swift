@@ -66,6 +66,7 @@ final class ClusterDriver {
     let request = frame
     link.greet = { [unowned self] in link.send(request) }
     link.take = { [unowned self] in try take($0) }
+    link.rejected = { [unowned self] in end(.failure($0)) }
     link.start()
     watch()
     try reactor.run()

@@ -47,6 +47,7 @@ final class ClusterWorkerHost {
     let greeting = hello
     link.greet = { [unowned self] in link.send(greeting) }
     link.take = { [unowned self] in try take($0) }
+    link.rejected = { [unowned self] in stop($0) }
     tasks.resign = { [unowned self] in resign($0) }
     link.start()
     watch()
@@ -107,8 +108,8 @@ extension MapReduceWorker {
   /// A record that traps crashes this process, so run it under a supervisor that restarts it. The
   /// job continues without the worker, and skips the record if its bad record limit allows.
   ///
-  /// Returns when cancelled. Throws if the address or spill folder is unusable, or if the nodes run
-  /// a different build.
+  /// Returns when cancelled. Throws if the address or spill folder is unusable, if the port would be open
+  /// to other machines, or if the nodes run a different build or refuse the worker's credentials.
   public static func serve(
     nodes: [SocketAddress], configuration: ClusterWorkerConfiguration = .init(),
     jobs: JobRegistry, logger: Logger, cancellation: JobCancellation = JobCancellation()
@@ -118,11 +119,14 @@ extension MapReduceWorker {
         .usage, "no cluster address given; specify at least one node with --cluster")
     }
     try MemoryShare.check(budget: configuration.memoryBytes, least: MemoryShare.ample)
+    let credentials = try ReactorConfiguration.ofJobCluster(
+      secret: configuration.secret, isInsecure: configuration.isInsecure)
+    try credentials.requireCredentials(toListenOn: configuration.listen, as: "the worker's port")
     CrashReport.install()
-    let reactor = try makeReactor(memoryBytes: configuration.memoryBytes, logger)
+    let reactor = try makeReactor(credentials, memoryBytes: configuration.memoryBytes, logger)
     let host = ClusterWorkerHost(
       on: reactor, nodes: nodes, configuration, jobs: jobs,
-      build: try WorkerProcess.buildDigest(of: "/proc/self/exe") ^ JobCluster.inheritedSecret,
+      build: try WorkerProcess.buildDigest(of: "/proc/self/exe"),
       cancellation: cancellation)
     try host.start()
     try reactor.run()

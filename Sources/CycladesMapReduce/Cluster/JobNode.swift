@@ -19,7 +19,8 @@ import Synchronization
 /// ```
 ///
 /// Nodes, workers and drivers must be the same build of one program; other builds are rejected.
-/// They trust each other, so run them on a private network.
+/// Beyond loopback they need the same secret, or certificates: the configuration's `secret` and `tls`
+/// cover both ports of a node.
 public final class JobNode: Sendable {
   /// The address to which drivers and workers connect.
   public let address: SocketAddress
@@ -68,16 +69,19 @@ public final class JobNode: Sendable {
   ///   - diesAtDecision: Fault injection for tests. Kills this process when a job has logged this
   ///     many decisions, before the last one takes effect.
   /// - Returns: The running node.
-  /// - Throws: `ReplicationError` or `TransportError` if the folder or address is unusable. Nothing
-  ///   is left running.
+  /// - Throws: `ReplicationError` or `TransportError` if the folder or address is unusable, or if a port
+  ///   would be open to other machines. Nothing is left running.
   public static func start(
     _ configuration: ReplicaConfiguration, listen: SocketAddress, jobs: JobRegistry,
     logger: Logger, diesAtDecision: Int? = nil
   ) async throws -> JobNode {
-    let build = try WorkerProcess.buildDigest(of: "/proc/self/exe") ^ JobCluster.inheritedSecret
-    var (configuration, reactors) = (configuration, try ReactorConfiguration.ofJobs())
-    reactors.frameTLS = configuration.tls ?? reactors.frameTLS
+    let build = try WorkerProcess.buildDigest(of: "/proc/self/exe")
+    var configuration = configuration
+    let reactors = try ReactorConfiguration.ofJobCluster(
+      secret: configuration.secret, isInsecure: configuration.isInsecure, tls: configuration.tls)
+    try reactors.requireCredentials(toListenOn: listen, as: "the job port")
     configuration.tls = reactors.frameTLS
+    configuration.secret = reactors.secret
     let replica = try await Replica.start(configuration, logger: logger) { JobLedger() }
     do {
       let box = StartedBox()

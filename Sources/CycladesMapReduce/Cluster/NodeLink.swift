@@ -28,6 +28,13 @@ final class NodeLink: Endpoint {
   var take: (Frame) throws -> Void = { _ in }
   /// Called when the connection to the leader closes.
   var lost: () -> Void = {}
+  /// Called when waiting cannot help, because the nodes and this process have different credentials.
+  var rejected: (MapReduceError) -> Void = { _ in }
+  /// Called when a node accepts the credentials, or all have been tried and none rejects them.
+  var checked: () -> Void = {}
+  /// The attempts since a node's last message, and why each node that rejected one did so.
+  private var failedAttempts = 0
+  private var rejections: [SocketAddress: CloseReason] = [:]
   private var isServed = false
   /// Whether a leader has ever answered.
   private(set) var wasServed = false
@@ -38,6 +45,7 @@ final class NodeLink: Endpoint {
   /// heartbeat twice a second.
   private static let retryDelay = Duration.milliseconds(50)
   private static let timeoutTicks = 6
+  private static let hangUpsMax = 20
 
   init(_ nodes: [SocketAddress], on reactor: Reactor) {
     self.nodes = nodes
@@ -93,6 +101,9 @@ final class NodeLink: Endpoint {
     silentTicks = 0
     do {
       let frame = try Frame(verifying: bytes)
+      failedAttempts = 0
+      if !rejections.isEmpty { rejections = [:] }
+      checked()
       switch frame.kind {
       case .redirect:
         // The leader comes first, if there is one.
@@ -131,12 +142,38 @@ final class NodeLink: Endpoint {
   /// Whether to advance `next` when the connection closes. False after a redirect to a known
   /// leader.
   private var skipsNext = true
+  /// Whether this attempt follows such a redirect.
+  private var isAtLeader = false
+
+  /// One follower with other credentials must not stop a running job, so that takes the leader or
+  /// all nodes. At the start, the others may also be unreachable.
+  private func noteFailure(_ reason: CloseReason) {
+    guard !isClosed else { return }
+    failedAttempts += 1
+    // A node without TLS just hangs up, as does one that dies, so that counts only if it repeats.
+    let isRepeated = reason == .tlsFailed && failedAttempts > Self.hangUpsMax * nodes.count
+    if reason.isTLSRejection || isRepeated { rejections[node] = reason }
+    if isAtLeader, reason.isTLSRejection { return reject(by: node, reason) }
+    guard failedAttempts >= nodes.count else { return }
+    if let (address, reason) = rejections.first {
+      if !wasServed || rejections.count == nodes.count { reject(by: address, reason) }
+    } else if reason != .tlsFailed {
+      checked()
+    }
+  }
+
+  private func reject(by node: SocketAddress, _ reason: CloseReason) {
+    // With this code, the parts of an earlier run stay.
+    rejected(MapReduceError(.ledger, "cannot connect to the job node \(node): \(reason)"))
+  }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard connection == self.connection else { return }
     self.connection = nil
-    connectionFailure = isOpen ? nil : "\(node): \(reason)"
+    connectionFailure = isOpen && reason != .tlsFailed ? nil : "\(node): \(reason)"
+    noteFailure(reason)
     isOpen = false
+    isAtLeader = !skipsNext
     if skipsNext { next += 1 }
     skipsNext = true
     if isServed {

@@ -35,6 +35,8 @@ package struct JobInvocation: Sendable {
       try KubernetesLaunch(launch, configuration, prefix: prefix, cancellation).run()
       return nil
     }
+    // Before a store is read or marked.
+    _ = try cluster?.driverConfiguration()
     let deadline = CancellationDeadline(cancellation)
     defer { deadline.meet() }
     var job = configuration

@@ -11,8 +11,12 @@ enum JobOptions {
     "quoting": .one, "totals": .one, "title-lines": .one, "verbatim": .flag, "short-rows": .one,
     "type": .one, "time-zone": .one,
   ]
+  /// The options of every role that connects.
+  private static let secret: [String: CommandArguments.Arity] = [
+    "secret-file": .one, "insecure": .flag,
+  ]
   /// The options for running a job.
-  static let run = pipe.merging([
+  static let run = pipe.merging(secret) { $1 }.merging([
     "input": .several, "second-input": .several,
     "output": .one, "workers": .one, "threads": .one, "partitions": .one,
     "split": .one, "compress": .one, "rounds": .one, "overwrite": .flag, "no-sync": .flag,
@@ -20,16 +24,16 @@ enum JobOptions {
     "launch": .one, "launch-option": .one, "image": .one, "volume": .one,
   ]) { $1 }
   /// The options of `node`.
-  static let node: [String: CommandArguments.Arity] = [
+  static let node = secret.merging([
     "ledger": .one, "node": .one, "peers": .one, "listen": .one,
-  ]
+  ]) { $1 }
   /// The options of `worker`.
-  static let worker: [String: CommandArguments.Arity] = [
+  static let worker = secret.merging([
     "cluster": .one, "listen": .one, "memory": .one, "spill": .one, "shared": .one,
     "allow-commands": .flag, "max-jobs": .one,
-  ]
+  ]) { $1 }
   /// The options of `list` and `cancel`.
-  static let query: [String: CommandArguments.Arity] = ["cluster": .one]
+  static let query = secret.merging(["cluster": .one]) { $1 }
 
   /// Builds a job's configuration. The positional arguments are the job's name and arguments.
   static func configuration(_ arguments: CommandArguments, output: String? = nil) throws

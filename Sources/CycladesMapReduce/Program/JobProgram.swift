@@ -27,7 +27,8 @@ internal import Synchronization
 /// ```
 ///
 /// All roles must be the same build of one program. Peers compare digests of their executables, and
-/// reject another build or another version of a job.
+/// reject another build or another version of a job. On several machines, give each the same
+/// `--secret-file`.
 ///
 /// A program that reads or writes `redis://` uses `MapReduceMain` of `CycladesJobs` instead.
 public enum JobProgram {
@@ -55,15 +56,23 @@ public enum JobProgram {
   static func run(_ arguments: [String], jobs: JobRegistry, logger: Logger) async throws {
     guard let first = arguments.first, first != "--help", first != "help" else { return help(jobs) }
     let rest = arguments.dropFirst()
+    func parse(_ words: some Sequence<String>, _ known: [String: CommandArguments.Arity]) throws
+      -> CommandArguments
+    {
+      let parsed = try CommandArguments(words, known)
+      try SecretFlags.export(
+        secretFile: parsed.value("secret-file"), isInsecure: parsed.has("insecure"))
+      return parsed
+    }
     switch first {
-    case "node": try await runNode(CommandArguments(rest, JobOptions.node), jobs, logger)
-    case "worker": try runWorker(CommandArguments(rest, JobOptions.worker), jobs, logger)
-    case "list": try list(CommandArguments(rest, JobOptions.query), logger)
-    case "cancel": try cancel(CommandArguments(rest, JobOptions.query), logger)
+    case "node": try await runNode(parse(rest, JobOptions.node), jobs, logger)
+    case "worker": try runWorker(parse(rest, JobOptions.worker), jobs, logger)
+    case "list": try list(parse(rest, JobOptions.query), logger)
+    case "cancel": try cancel(parse(rest, JobOptions.query), logger)
     case "pipe" where !jobs.names.contains(first): try await pipe(rest, jobs, logger)
     case "launched" where !jobs.names.contains(first):
       exit(try LaunchedTask.run(Array(rest), prefix: [], Interruption.watch()))
-    default: try await runJob(CommandArguments(arguments, JobOptions.run), jobs, logger)
+    default: try await runJob(parse(arguments, JobOptions.run), jobs, logger)
     }
   }
 
@@ -120,6 +129,11 @@ public enum JobProgram {
         --compress-shuffle   Compress the traffic between workers.
         --rounds N           Run N rounds of the job (default: 1).
         --trace FILE         Write a task trace for Perfetto or chrome://tracing.
+
+      Security, for all but pipe:
+        --secret-file FILE   The secret of the cluster and of stores, which a port beyond loopback
+                             needs (default: $CYCLADES_SECRET_FILE).
+        --insecure           Also serve, and connect to, those who have no secret or certificate.
       """)
   }
 

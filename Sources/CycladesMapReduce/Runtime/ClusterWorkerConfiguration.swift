@@ -5,6 +5,11 @@ public struct ClusterWorkerConfiguration: Sendable {
   /// The address from which other workers pull this one's map output. With a wildcard host, they
   /// use the address from which this worker connects to the leader.
   public var listen = SocketAddress.loopback()
+  /// The cluster's secret. By default, that in the file which `CYCLADES_SECRET_FILE` names.
+  public var secret: Secret?
+  /// Whether other machines are served without a secret or a certificate; also set by
+  /// `CYCLADES_INSECURE=1`.
+  public var isInsecure = false
   /// The memory budget for data, at least 300 MiB.
   ///
   /// With less, this worker would cut its map output into different blocks than the others, and

@@ -67,7 +67,7 @@ public enum MapReduce {
     _ ledger: (any DecisionLog)?, _ logger: Logger, _ cancellation: JobCancellation,
     _ progress: (JobProgress) -> Void
   ) throws -> JobSummary {
-    let reactor = try Reactor(try .ofJobs(), logger: logger)
+    let reactor = try Reactor(try .ofLocalJob(), logger: logger)
     return try withoutActuallyEscaping(progress) { progress in
       let host = try CoordinatorHost(
         job, folder: folder, launch: launch, jobLog: ledger, cancellation: cancellation,

@@ -34,8 +34,10 @@ public enum MapReduceWorker {
   static var hasAsked: Bool { asked.load(ordering: .relaxed) }
   private static let asked = Atomic(false)
 
-  static func makeReactor(memoryBytes: Int, _ logger: Logger) throws -> Reactor {
-    var configuration = try ReactorConfiguration.ofJobs()
+  static func makeReactor(_ configuration: ReactorConfiguration, memoryBytes: Int, _ logger: Logger)
+    throws -> Reactor
+  {
+    var configuration = configuration
     configuration.poolBudgetBytes = max(1 << 30, memoryBytes * 2)
     return try Reactor(configuration, logger: logger)
   }
@@ -45,7 +47,7 @@ public enum MapReduceWorker {
     // Turn the file size limit into a write error, like a full disk, instead of a fatal signal.
     signal(SIGXFSZ, SIG_IGN)
     CrashReport.install()
-    let reactor = try makeReactor(memoryBytes: bootstrap.memoryBytes, logger)
+    let reactor = try makeReactor(.ofLocalJob(), memoryBytes: bootstrap.memoryBytes, logger)
     let host = WorkerHost(
       on: reactor, jobs: jobs, bootstrap: bootstrap,
       build: try WorkerProcess.buildDigest(of: "/proc/self/exe")

@@ -27,7 +27,7 @@ final class WorkerJobs: Endpoint {
 
   /// Listens for other workers, and returns the bound address.
   func listen() throws -> SocketAddress {
-    relay = try environmentFrameTLS().map { try CrashReportRelay($0, reactor.logger) }
+    relay = try reactor.ownFrameTLS.map { try CrashReportRelay($0, reactor.logger) }
     return try reactor.listen(
       on: settings.listen, mode: .frames(maximumSize: Frame.maximumSize), endpoint: self
     ).address

@@ -5,13 +5,24 @@ import CycladesTransport
 import Glibc
 import Logging
 
-/// The option that selects a job cluster.
+/// The credentials of every job command that connects. Parsing sets their environment variables.
+struct JobSecretOptions: ParsableArguments {
+  @OptionGroup var options: SecretOptions
+
+  func validate() throws {
+    try SecretFlags.export(secretFile: options.secretFile, isInsecure: options.insecure)
+  }
+}
+
+/// The options that select a job cluster, and admit to it.
 struct ClusterOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "Nodes of a job cluster. One is enough; the others are discovered.",
       valueName: "host:port,..."))
   var cluster: String?
+
+  @OptionGroup var secret: JobSecretOptions
 
   /// The nodes, if a cluster is named.
   func nodes() throws -> [SocketAddress]? {
@@ -43,6 +54,8 @@ extension MapReduceCommand {
       help: ArgumentHelp(
         "The address on which workers and job submitters connect.", valueName: "host:port"))
     var listen = "127.0.0.1:7400"
+
+    @OptionGroup var secret: JobSecretOptions
 
     @Option(
       help: ArgumentHelp("For tests: exit abruptly at this decision of a job.", visibility: .hidden)

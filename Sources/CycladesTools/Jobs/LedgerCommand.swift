@@ -39,8 +39,10 @@ struct LedgerOptions: ParsableArguments {
       throw ValidationError("--ledger is required: the folder for this node's job ledger")
     }
     let peers = try PeerList(parsing: peers ?? "\(node)=127.0.0.1:0").addresses()
-    return ReplicaConfiguration(
+    var configuration = ReplicaConfiguration(
       cluster: "mapreduce", node: NodeID(rawValue: node), peers: peers, directory: ledger)
+    configuration.tls = try environmentFrameTLS()
+    return configuration
   }
 
   /// Starts the replica for a command that needs an existing ledger.

@@ -28,7 +28,8 @@ package struct MapReduceCommand: ParsableCommand {
 
       A job cluster is three 'cyclades mapreduce node' processes and any number of 'cyclades \
       mapreduce worker --cluster HOST:PORT' processes, or is started by --launch. Workers read and \
-      write S3 and shared folders themselves; other files go through this process.
+      write S3 and shared folders themselves; other files go through this process. Beyond \
+      loopback, all of them need the same --secret-file; --launch makes its own.
       """,
     subcommands: [
       Run.self, Pipe.self, List.self, Cancel.self, Node.self, Worker.self, Generate.self,

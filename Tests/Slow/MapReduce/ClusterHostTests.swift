@@ -212,7 +212,7 @@ struct ClusterHostTests {
     configuration.spillFolder = spill
     let settings = configuration
     return try await blocking {
-      let reactor = try Reactor(try .ofJobs(), logger: quiet)
+      let reactor = try Reactor(try .ofLocalJob(), logger: quiet)
       let worker = ClusterWorkerHost(
         on: reactor, nodes: cluster.nodes, settings, jobs: sinkJobs,
         build: try WorkerProcess.buildDigest(of: "/proc/self/exe"), cancellation: cancellation)

@@ -1,3 +1,5 @@
+internal import CycladesTransport
+
 /// The indexed Job of a launch, and the Service and Secret that it owns.
 struct KubernetesObjects {
   typealias Object = [String: Any]
@@ -9,7 +11,11 @@ struct KubernetesObjects {
   private let memoryBytes: Int
   private let volumes: [(claim: String, path: String)]
   private let arguments: [String]
-  private var secrets: [String: String]
+  /// The credentials of S3 and of stores, which pods get as environment variables.
+  private var logins: [String: String]
+  private let secret: LaunchSecret
+
+  private static let secretFolder = "/run/cyclades"
 
   init(_ plan: LaunchPlan, _ job: JobConfiguration, prefix: [String]) throws {
     guard let image = plan.image else {
@@ -31,18 +37,25 @@ struct KubernetesObjects {
         .usage, "pods cannot reach '\(path)'; use s3://, or a path in a --volume CLAIM:/PATH")
     }
     self.volumes = volumes
-    secrets = paths.contains { $0.hasPrefix("s3") } ? try S3Settings().variables : [:]
-    secrets[JobCluster.secretVariable] = "\(plan.secret)"
+    logins = paths.contains { $0.hasPrefix("s3") } ? try S3Settings().variables : [:]
+    if paths.contains(where: { $0.hasPrefix("redis://") }) {
+      for name in ["CYCLADES_USER", "CYCLADES_PASSWORD", "CYCLADES_INSECURE"] {
+        logins[name] = environmentVariable(name)
+      }
+    }
+    secret = try LaunchSecret()
     arguments = prefix + LaunchedTask.arguments(.kubernetes, job)
   }
 
   /// Fits the pods to the restricted Pod Security Standard and to quotas, under a new name.
   mutating func restrict() { (name, isRestricted) = (name + "r", true) }
 
-  /// This command, without the options for kubectl, which may hold a token.
+  /// This command, without the options for kubectl, which may hold a token, and without the path of
+  /// the secret on this machine.
   private static var driverArguments: [String] {
-    zip(CommandLine.arguments, CommandLine.arguments.dropFirst())
-      .filter { $0 != "--launch-option" && !$1.hasPrefix("--launch-option") }.map { $1 }
+    let local = ["--launch-option", "--secret-file"]
+    return zip(CommandLine.arguments, CommandLine.arguments.dropFirst())
+      .filter { !local.contains($0) && !local.contains(where: $1.hasPrefix) }.map { $1 }
   }
 
   /// It succeeds when pod 0 does, and fails when a pod reports an error. Other pods that end are
@@ -65,6 +78,17 @@ struct KubernetesObjects {
     let address: Object = [
       "name": "POD_IP", "valueFrom": ["fieldRef": ["fieldPath": "status.podIP"]],
     ]
+    let files = secret.variables(file: "\(Self.secretFolder)/secret")
+    var variables = [address]
+    for (key, value) in files.sorted(by: { $0.key < $1.key }) {
+      variables.append(["name": key, "value": value])
+    }
+    for key in logins.keys.sorted() {
+      variables.append(["name": key, "valueFrom": ["secretKeyRef": ["name": name, "key": key]]])
+    }
+    let source: Object = ["secretName": name, "items": [["key": "secret", "path": "secret"]]]
+    let secretVolume: Object = ["name": "secret", "secret": source]
+    let secretMount = ["name": "secret", "mountPath": Self.secretFolder]
     let mounts = volumes.indices.map { ["name": "volume-\($0)", "mountPath": volumes[$0].path] }
     let claims: [Object] = volumes.indices.map {
       ["name": "volume-\($0)", "persistentVolumeClaim": ["claimName": volumes[$0].claim]]
@@ -79,15 +103,15 @@ struct KubernetesObjects {
       "capabilities": ["drop": ["ALL"]], "seccompProfile": ["type": "RuntimeDefault"],
     ]
     let container: Object = [
-      "name": "cyclades", "image": image, "args": escaped, "env": [address],
-      "envFrom": [["secretRef": ["name": name]]], "volumeMounts": mounts,
+      "name": "cyclades", "image": image, "args": escaped, "env": variables,
+      "volumeMounts": mounts + [secretMount],
       "resources": ["requests": requests, "limits": isRestricted ? requests : [:]],
       "securityContext": isRestricted ? security : [:],
       "terminationMessagePolicy": "FallbackToLogsOnError",
     ]
     return [
       "restartPolicy": "Never", "subdomain": name, "automountServiceAccountToken": false,
-      "containers": [container], "volumes": claims,
+      "containers": [container], "volumes": claims + [secretVolume],
     ]
   }
 
@@ -99,6 +123,7 @@ struct KubernetesObjects {
       "clusterIP": "None", "publishNotReadyAddresses": true,
       "selector": ["batch.kubernetes.io/job-name": name],
     ]
+    let secrets = logins.merging(["secret": secret.text]) { $1 }
     let items: [Object] = [
       ["apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": secrets],
       ["apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec],

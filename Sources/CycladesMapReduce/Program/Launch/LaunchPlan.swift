@@ -14,7 +14,6 @@ package struct LaunchPlan: Sendable {
   let volumes: [String]
   /// Where the workers reach a driver outside the engine.
   package var driver: SocketAddress?
-  let secret = UInt64.random(in: 1...UInt64.max)
 
   /// Returns nil without an engine.
   package init?(

@@ -15,6 +15,8 @@ package final class LaunchedTask {
   private var worker:
     (process: PipedProcess, cluster: SocketAddress, since: ContinuousClock.Instant)?
   private var earlyExits = 0
+  /// Where the node and the worker find the secret, unless they inherit that.
+  private var variables: [String: String] = [:]
 
   static let port = 7400
   private static let clusterVariable = "CYCLADES_LAUNCHED_CLUSTER"
@@ -46,7 +48,7 @@ package final class LaunchedTask {
   {
     guard let engine = LaunchPlan.Engine(rawValue: arguments.first ?? ""),
       arguments.count >= (engine == .slurm ? 2 : 4),
-      environmentVariable(JobCluster.secretVariable) != nil
+      environmentVariable(engine == .slurm ? "SLURM_PROCID" : "JOB_COMPLETION_INDEX") != nil
     else { throw MapReduceError(.usage, "'launched' is run by --launch, not by hand") }
     let task = try LaunchedTask(prefix: prefix, memory: arguments[1], cancellation)
     return try engine == .slurm
@@ -66,6 +68,13 @@ package final class LaunchedTask {
   }
 
   private func runInSlurm() throws -> Int32 {
+    guard let secret = readLine().flatMap(LaunchSecret.init(line:)) else {
+      throw MapReduceError(.usage, "srun has passed on no secret; do not redirect its input")
+    }
+    // Only this user can enter the folder.
+    let file = folder.url.appending(path: "secret").path
+    try OpenFile(creating: file).write(Array(secret.text.utf8))
+    variables = secret.variables(file: file)
     if environmentVariable("SLURM_PROCID") == "0" {
       let address = try startNode(at: .ofThisMachine())
       try OpenFile.standardOutput.write(Array("takes jobs at \(address)\n".utf8))
@@ -116,7 +125,8 @@ package final class LaunchedTask {
 
   private func startNode(at address: SocketAddress) throws -> SocketAddress {
     let ledger = folder.url.appending(path: "ledger").path
-    node = try PipedProcess(program + ["node", "--ledger", ledger, "--listen", "\(address)"])
+    node = try PipedProcess(
+      program + ["node", "--ledger", ledger, "--listen", "\(address)"], variables: variables)
     while true {
       try checkNode(milliseconds: 50)
       if let bound = node?.output.takeLines().compactMap(Self.nodeAddress).first { return bound }
@@ -149,6 +159,6 @@ package final class LaunchedTask {
       "--cluster", "\(cluster)", "--listen", cluster.host.contains(":") ? "[::]:0" : "0.0.0.0:0",
       "--memory", memory, "--spill", folder.url.path, "--shared", "/", "--allow-commands",
     ]
-    worker = (try PipedProcess(program + ["worker"] + options), cluster, .now)
+    worker = (try PipedProcess(program + ["worker"] + options, variables: variables), cluster, .now)
   }
 }

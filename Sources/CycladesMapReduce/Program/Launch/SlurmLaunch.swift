@@ -4,13 +4,15 @@ internal import Synchronization
 
 /// Runs a node and workers as the tasks of one `srun`, while this process drives the job.
 ///
-/// Task 0 prints the node's address. This process writes it to `srun`, which gives its input to all
-/// tasks. They exit when that input ends, so they also do if this process is killed.
+/// This process writes the secret to `srun`, which gives its input to all tasks, and then the node's
+/// address, which task 0 prints. They exit when that input ends, so they also do if this process is
+/// killed.
 ///
 /// Unchecked: `srun` is used by one thread at a time.
 final class SlurmLaunch: @unchecked Sendable {
   private let plan: LaunchPlan
   private let note: @Sendable (String) -> Void
+  private let secret: Secret
   private let srun: PipedProcess
   private let isDone = Atomic(false)
   private var lastMessage = ""
@@ -23,9 +25,10 @@ final class SlurmLaunch: @unchecked Sendable {
       "--input=all", "--export=ALL",
     ]
     let task = [LaunchPlan.program] + prefix + LaunchedTask.arguments(.slurm, job)
-    srun = try PipedProcess(
-      [plan.find("srun")] + options + plan.options + task,
-      variables: [JobCluster.secretVariable: "\(plan.secret)"])
+    let made = try LaunchSecret()
+    secret = try Secret(text: made.text)
+    srun = try PipedProcess([plan.find("srun")] + options + plan.options + task)
+    srun.input = Array("\(made.line)\n".utf8)
   }
 
   func run(_ cancellation: JobCancellation, _ body: (JobCluster) throws -> JobSummary) throws
@@ -39,11 +42,11 @@ final class SlurmLaunch: @unchecked Sendable {
       address = srun.output.takeLines().compactMap(LaunchedTask.nodeAddress).first
     }
     var cluster = JobCluster(nodes: [address ?? .loopback()])
-    cluster.secret = plan.secret
+    cluster.secret = secret
     cluster.listen =
       try plan.driver
       ?? SocketAddress(host: cluster.nodes[0].host.contains(":") ? "::" : "0.0.0.0", port: 0)
-    srun.input = Array("\(cluster.nodes[0])\n".utf8)
+    srun.input += Array("\(cluster.nodes[0])\n".utf8)
 
     let watched = Latch()
     let isWatching = startThread(name: "srun") { [self] in
