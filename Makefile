@@ -75,7 +75,7 @@ allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := actors allocations app-backups app-chart applications backup bugs cart-page chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent deploys differential elasticity engines \
-  examples fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros medium-tests network nodes operating \
+  examples fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros medium-tests network nodes operating ports \
   packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak swift-jobs tables \
   test-bench test-runner test-tooling tutorial upgrade-test vectors zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
@@ -298,6 +298,11 @@ deploys: built-examples ## Check that rolling restarts, a join and a leave repea
 network: tools build built-examples ## Run servers and actors on links that break, forget and queue, in namespaces; needs root.
 	@.ci/setup namespaces
 	"$(CYCLADES_PYTHON)" Tests/Network/network.py .build/release/cyclades $(EXAMPLES)/ActorWorker $(ARGS)
+
+.PHONY: ports
+ports: tools build built-examples ## Try each port from another namespace, without, with a wrong and with the right credential; needs root.
+	@.ci/setup namespaces
+	"$(CYCLADES_PYTHON)" Tests/Network/ports.py .build/release/cyclades $(EXAMPLES)/ActorWorker $(ARGS)
 
 .PHONY: app-backups
 app-backups: build built-examples ## Back up and archive actors amid kills, and restore them, also through S3; ARGS="--backups 3".

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """How long writes pause after faults of the network, beside etcd. It needs root.
 
-Three nodes with default settings run in a network namespace each. A client of each node writes one key, and
-gives an attempt 100 ms.
+Three nodes with default settings, a secret and a password run in a network namespace each. A client of each
+node writes one key, and gives an attempt 100 ms.
 
   silent machine          the leader is cut off; until any other node acknowledges a write
   partition ends          the same cut heals after 30 s; until the node that was cut off acknowledges one
@@ -23,7 +23,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 
-from lab import Lab, host, isolate, on
+from lab import PASSWORD, Lab, host, isolate, make_credentials, on
 
 PORT, PEER_PORT, CLUSTER_PORT = 7101, 7201, 7001
 PATIENCE = 0.1
@@ -32,16 +32,19 @@ PATIENCE = 0.1
 class Cyclades:
     def __init__(self, program: str) -> None:
         self.program = os.path.abspath(program)
+        self.secret, self.password = make_credentials()
 
     def command(self, machine: int, folder: str) -> list[str]:
         peers = ",".join(f"{each}={host(each)}:{PEER_PORT}" for each in (1, 2, 3))
         return [self.program, "serve", f"--id={machine}", f"--data={folder}", f"--peers={peers}",
+                f"--secret-file={self.secret}", f"--password-file={self.password}",
                 f"--plain={host(machine)}:{PORT}", f"--listen={host(machine)}:{CLUSTER_PORT}"]
 
     def write(self, machine: int, port: int = PORT) -> bool:
         with socket.create_connection((host(machine), port), timeout=PATIENCE) as connection:
-            connection.sendall(b"SET island Paxos\r\n")
-            return connection.recv(4096).startswith(b"+OK")
+            connection.sendall(f"AUTH {PASSWORD}\r\nSET island Paxos\r\n".encode())
+            with connection.makefile("rb") as replies:
+                return replies.readline() == replies.readline() == b"+OK\r\n"
 
     def leads(self, machine: int) -> bool:
         return self.write(machine, CLUSTER_PORT)

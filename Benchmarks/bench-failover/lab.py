@@ -5,9 +5,12 @@ This process is the router, so its clients reach every machine whatever happens 
 
 import json
 import os
+import secrets
 import subprocess
 import sys
 from collections.abc import Iterable
+
+PASSWORD = "laboratory"
 
 
 def isolate() -> None:
@@ -23,6 +26,14 @@ def isolate() -> None:
 def run(*command: object) -> str:
     words = [word for part in command for word in str(part).split()]
     return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def make_credentials() -> tuple[str, str]:
+    """The files of a new secret and of PASSWORD. Call it after creating the Lab, with which they vanish."""
+    for name, text in (("secret", secrets.token_hex(32)), ("password", PASSWORD)):
+        with open(f"/run/{name}", "w") as file:
+            print(text, file=file)
+    return "/run/secret", "/run/password"
 
 
 def host(machine: int) -> str:

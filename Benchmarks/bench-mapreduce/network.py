@@ -5,11 +5,13 @@
 
 A node with the job's home and two workers, each in a network namespace of its own, joined by a bridge
 whose links carry RATE (as `tc` writes it, such as 1gbit; "none" is as fast as the machine). Input is
-read where it is, since all of it is one machine; shuffle and output go over the links. JOB may have
-options, as in "wordcount --compress-shuffle".
+read where it is, since all of it is one machine; shuffle and output go over the links, encrypted.
+JOB may have options, as in "wordcount --compress-shuffle".
 """
 
 import json
+import os
+import secrets
 import subprocess
 import sys
 import tempfile
@@ -46,6 +48,9 @@ def disconnect():
 
 def measure(cyclades, job, source, rate, folder):
     processes = []
+    os.environ["CYCLADES_SECRET_FILE"] = f"{folder}/secret"
+    with open(f"{folder}/secret", "w") as file:
+        file.write(secrets.token_hex(32))
 
     def start(space, arguments):
         command = f"ip netns exec {space} {cyclades} mapreduce {arguments}".split()

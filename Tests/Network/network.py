@@ -16,7 +16,7 @@ from pathlib import Path
 
 import redis
 from harness import Processes, wait_for
-from lab import Lab, host, isolate, on
+from lab import PASSWORD, Lab, host, isolate, make_credentials, on
 from processes import Bank, lines
 
 # Without a new connection, the kernel gives up on a silent one after a minute.
@@ -51,7 +51,7 @@ class OneShard(LabTest):
             ports = {"plain": 7101, "listen": 7001, "http": 7301}
             self.nodes[machine] = self.processes.start(
                 *on(machine), CYCLADES, "serve", f"--id={machine}", f"--data={self.processes.folder / str(machine)}",
-                f"--peers={self.peers}", f"--shards={self.shards}", *flags,
+                f"--peers={self.peers}", f"--shards={self.shards}", f"--password-file={PASSWORD_FILE}", *flags,
                 *(f"--{name}={host(machine)}:{port}" for name, port in ports.items()))
 
     def found(self):
@@ -65,7 +65,7 @@ class OneShard(LabTest):
 
     def client(self, machine):
         retry = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
-        return self.enterContext(redis.Redis(host(machine), 7101, socket_timeout=30, retry=retry))
+        return self.enterContext(redis.Redis(host(machine), 7101, password=PASSWORD, socket_timeout=30, retry=retry))
 
     def await_service(self, machines, seconds=RECOVERY_SECONDS):
         clients = [self.client(machine) for machine in machines]
@@ -77,8 +77,9 @@ class OneShard(LabTest):
     def leader(self, key):
         def leads(machine):
             with socket.create_connection((host(machine), 7001), timeout=10) as connection:
-                connection.sendall(f"DEL {key}\r\n".encode())
-                return connection.recv(100).startswith(b":")
+                connection.sendall(f"AUTH {PASSWORD}\r\nDEL {key}\r\n".encode())
+                with connection.makefile("rb") as replies:
+                    return replies.readline() == b"+OK\r\n" and replies.readline().startswith(b":")
 
         return wait_for(lambda: next(filter(leads, LAB.machines), None), "a leader")
 
@@ -297,7 +298,7 @@ class Actors(LabTest):
         folder = self.processes.folder
         subprocess.run([Path(__file__).parent.parent / "certificates.sh", folder], check=True, capture_output=True)
         variables = {"CLUSTER": "bank", "PEERS": f"1={host(1)}:7201", "NODE": "1", "DATA": "1",
-                     "TLS_CERTIFICATE": "node.pem", "TLS_KEY": "node.key", "TLS_ROOTS": "roots.pem"}
+                     "SECRET_FILE": "", "TLS_CERTIFICATE": "node.pem", "TLS_KEY": "node.key", "TLS_ROOTS": "roots.pem"}
         environment = os.environ | {f"CYCLADES_{name}": value for name, value in variables.items()}
         node = self.processes.start(*on(1), WORKER, "node", "-", "-", "-", cwd=folder, env=environment)
         wait_for(lambda: "issue one for its host" in node.log.read_text(), "the error")
@@ -333,4 +334,5 @@ if __name__ == "__main__":
     isolate()
     CYCLADES, WORKER = map(os.path.abspath, sys.argv[1:3])
     LAB = Lab()
+    os.environ["CYCLADES_SECRET_FILE"], PASSWORD_FILE = make_credentials()
     unittest.main(argv=[sys.argv[0], "--verbose", *sys.argv[3:]])
