@@ -53,6 +53,8 @@ extension Shard {
         "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
           + "that when switching between policies at runtime LRU and LFU data will take some time "
           + "to adjust.")
+    } else if call.arguments.equals(0, "IDLETIME"), clusterVersion.has(.refusedIdleTime) {
+      reply.appendError("ERR idle time not tracked: replicas do not record when a key was read")
     } else {
       reply.appendInteger(call.arguments.equals(0, "REFCOUNT") ? 1 : 0)
     }

@@ -27,8 +27,10 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   /// Transactions queue for locks, scripts across shards have one time, and reads across shards
   /// name their request and log no values.
   public static let v7 = Self(rawValue: 7)
+  /// `OBJECT IDLETIME` fails. Version 8 concerns only apps, and the server skips it.
+  public static let v9 = Self(rawValue: 9)
   /// The highest version that this build supports.
-  public static let latest = v7
+  public static let latest = v9
 
   /// The version of Redis whose commands and replies are followed; clients switch features by it.
   package var redisVersion: String { has(.redis74Commands) ? "7.4.0" : "7.0.15" }

@@ -100,6 +100,11 @@ package enum VersionGate {
   /// A batch of pipelines has scripts and MULTI blocks, and lends keys for them.
   case compoundPipelines
 
+  // Version 9, from 0.6.0. Removable once the logs and nodes of 0.5.0 are no longer supported.
+
+  /// `OBJECT IDLETIME` fails, instead of answering 0.
+  case refusedIdleTime
+
   /// The first cluster version with the new behaviour.
   @inline(__always) package var version: ClusterVersion {
     switch self {
@@ -116,6 +121,7 @@ package enum VersionGate {
       .undefinedWeightedScores, .extendedLocks, .compoundPipelines,
       .boundPerCommand, .lockQueues, .unloggedLoans, .sharedScriptTime, .retainedCalls, .keyCopies:
       .v7
+    case .refusedIdleTime: .v9
     }
   }
 }
