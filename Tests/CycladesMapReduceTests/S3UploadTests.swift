@@ -5,7 +5,7 @@ import Testing
 /// Tests/Jobs/test_object_stores.py has what needs a server.
 @Suite struct S3UploadTests {
   private func pieces(at address: String?) -> [Int] {
-    let endpoint = address.map(S3Endpoint.init)
+    let endpoint = address.flatMap { try? S3Endpoint($0) }
     return stride(from: 1, to: S3Upload.piecesMax, by: 100).map {
       S3Upload.byteCount(ofPiece: $0, at: endpoint)
     }

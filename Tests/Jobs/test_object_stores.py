@@ -3,6 +3,7 @@
 import gzip
 import http.server
 import random
+import ssl
 import subprocess
 import threading
 import zlib
@@ -106,8 +107,10 @@ class WithoutConditions(Bucket):
 
 
 class ObjectStoreTests(JobTest):
-    def serve(self, handler, objects, scheme="http://"):
+    def serve(self, handler, objects, scheme="http://", tls=None):
         server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), handler))
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         server.objects, server.uploads = objects, {}
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         self.addCleanup(server.shutdown)
@@ -138,11 +141,45 @@ class ObjectStoreTests(JobTest):
         self.assertIn("another process has written", run("backup", connect, "--output", "s3://bucket/raced").stderr)
         self.assertEqual({value for key, value in objects.items() if key.startswith("raced")}, {b"theirs"})
 
-    def test_an_endpoint_without_a_scheme_gets_one_warning(self):
-        for scheme, warnings in (("", 1), ("http://", 0)):
-            self.serve(Bucket, {"a": b"tea\n"}, scheme)
-            self.assertEqual(self.job("wordcount --input s3://bucket/a --output -").split(), ["tea", "1"])
-            self.assertEqual(self.errors.count("unencrypted HTTP"), warnings, self.errors)
+    def test_an_endpoint_without_a_scheme_means_https(self):
+        command = "wordcount --input s3://bucket/a --output -"
+        self.env["AWS_MAX_ATTEMPTS"] = "1"
+        self.serve(Bucket, {"a": b"tea\n"}, "")
+        self.fails(command, "http://")
+        certificate, key = self.folder / "s3.pem", self.folder / "s3.key"
+        subprocess.run(
+            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
+             "/CN=s3", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate],
+            check=True, capture_output=True)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(certificate, key)
+        self.serve(Bucket, {"a": b"tea\n"}, "", tls)
+        self.env["AWS_CA_BUNDLE"] = str(certificate)
+        self.assertEqual(self.job(command).split(), ["tea", "1"])
+
+    def test_credentials_go_only_to_the_named_endpoint(self):
+        command = "wordcount --input s3://bucket/a --output -"
+        self.serve(Bucket, {"a": b"tea\n"})
+        other = self.env["AWS_ENDPOINT_URL"]
+
+        class Redirecting(Bucket):
+            def do_GET(self):
+                self.send_response(307)
+                self.send_header("Location", other + self.path)
+                self.send_header("Content-Length", "0")
+                self.end_headers()
+
+            do_HEAD = do_GET  # noqa: N815
+
+        self.serve(Redirecting, {})
+        self.fails(command, "307")
+        host = other.removeprefix("http://")
+        for endpoint in (f"ftp://{host}", f"http:/{host}", f"http://user:hunter2@{host}", "http://"):
+            self.env["AWS_ENDPOINT_URL"] = endpoint
+            self.fails(command, "malformed")
+            self.assertNotIn("hunter2", self.errors)
+        self.env.update(AWS_ENDPOINT_URL=other, AWS_PROFILE="mistyped")
+        self.fails(command, "'mistyped'")
 
     def test_table_formats_are_refused(self):
         plain = ("lake/t/data/a", "lake/t2/data/a", "lake/t2/metadata/a", "lake/t2/_day=1/a", "lake/t2/_file=1")

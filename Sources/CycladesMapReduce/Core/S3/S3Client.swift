@@ -74,6 +74,9 @@ final class S3Client {
     let detail = ["Code", "Message"].compactMap { response.xml[$0] }.joined(separator: ": ")
     let reason =
       switch response.status {
+      case 0 where settings.endpoint?.scheme == "https":
+        "\(response.failure); check the network and AWS_ENDPOINT_URL, which means https:// unless "
+          + "it begins with http://"
       case 0: "\(response.failure); check the network and AWS_ENDPOINT_URL"
       case 404 where detail.hasPrefix("NoSuchBucket"): "the bucket does not exist"
       case 401, 403: "\(detail.isEmpty ? "access denied" : detail); check the S3 credentials"

@@ -5,21 +5,24 @@ struct S3Endpoint {
   let host: String
   /// The path before the bucket's name.
   let root: String
-  /// Set if the address names no scheme, which means plain HTTP.
-  let warning: String?
 
-  init(_ text: String) {
+  /// Reads `[http[s]://]HOST[:PORT][/PATH]`. Without a scheme it means HTTPS.
+  init(_ text: String) throws {
     let address = text.trimmed
-    let hasScheme = address.contains("://")
-    let parts = (hasScheme ? address : "http://" + address).split(separator: "/").map(String.init)
-    scheme = String(parts[0].dropLast())
-    host = parts.dropFirst().first ?? ""
-    root = parts.dropFirst(2).map { "/" + $0 }.joined()
-    warning =
-      hasScheme
-      ? nil
-      : "the S3 endpoint '\(address)' has no scheme, so requests use unencrypted HTTP; "
-        + "begin it with https:// or http://"
+    let separator = address.firstRange(of: "://")
+    scheme = separator.map { address[..<$0.lowerBound].lowercased() } ?? "https"
+    let parts = address[(separator?.upperBound ?? address.startIndex)...].split(separator: "/")
+    host = String(parts.first ?? "")
+    root = parts.dropFirst().map { "/" + $0 }.joined()
+    // The error does not quote the address, which may have a password.
+    guard ["http", "https"].contains(scheme), !host.isEmpty, !host.hasSuffix(":"),
+      !address.contains(where: { "@?#\\".contains($0) || $0.isWhitespace })
+    else {
+      throw MapReduceError(
+        .usage,
+        "the S3 endpoint in AWS_ENDPOINT_URL or the AWS profile is malformed; write "
+          + "https://HOST[:PORT][/PATH], or http:// for a server without TLS")
+    }
   }
 
   /// Whether all pieces of an upload but the last must have one size. Cloudflare R2 demands that,

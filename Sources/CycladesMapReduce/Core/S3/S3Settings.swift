@@ -1,6 +1,5 @@
 internal import CycladesTransport
 import Glibc
-import Synchronization
 
 /// The address of an object or a prefix: `s3://BUCKET/KEY`.
 struct S3Path: CustomStringConvertible {
@@ -38,18 +37,19 @@ package struct S3Settings {
   let certificates: String?
   let attempts: Int
 
-  private static let hasWarned = Atomic(false)
-
-  static func suppressWarnings() { hasWarned.store(true, ordering: .relaxed) }
-
   package init() throws {
     let home = environmentVariable("HOME") ?? ""
     let name = environmentVariable("AWS_PROFILE") ?? "default"
     let config = environmentVariable("AWS_CONFIG_FILE") ?? "\(home)/.aws/config"
     let secrets = environmentVariable("AWS_SHARED_CREDENTIALS_FILE") ?? "\(home)/.aws/credentials"
-    let profile = Self.section("profile", name, in: config).merging(
+    let profile = try Self.section("profile", name, in: config).merging(
       Self.section("profile", name, in: secrets)
     ) { $1 }
+    // With keys in the environment, a mistyped name would send them to Amazon instead of its endpoint.
+    guard name == "default" || !profile.isEmpty else {
+      throw MapReduceError(
+        .input, "AWS_PROFILE names '\(name)', which has no settings in \(config) or \(secrets)")
+    }
     // The three parts of a credential come from one source.
     let isInEnvironment = environmentVariable("AWS_ACCESS_KEY_ID") != nil
     func credential(_ name: String) -> String? {
@@ -72,7 +72,7 @@ package struct S3Settings {
     region =
       ["AWS_REGION", "AWS_DEFAULT_REGION"].compactMap(environmentVariable).first ?? profile[
         "region"] ?? "us-east-1"
-    let services = profile["services"].map { Self.section("services", $0, in: config) }
+    let services = try profile["services"].map { try Self.section("services", $0, in: config) }
     guard services?.isEmpty != true else {
       throw MapReduceError(.input, "\(config) lacks the services section of the profile '\(name)'")
     }
@@ -81,10 +81,7 @@ package struct S3Settings {
     let address =
       ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"].compactMap(environmentVariable).first
       ?? configured
-    endpoint = address.map(S3Endpoint.init)
-    if let warning = endpoint?.warning, !Self.hasWarned.exchange(true, ordering: .relaxed) {
-      try? writeAll(Array("warning: \(warning)\n".utf8), to: STDERR_FILENO)
-    }
+    endpoint = try address.map(S3Endpoint.init)
     certificates = setting("CA_BUNDLE")
     attempts = max(1, setting("MAX_ATTEMPTS").flatMap { Int($0) } ?? 8)
   }
@@ -109,10 +106,14 @@ package struct S3Settings {
   }
 
   /// A key that is indented below `s3 =` is `s3.KEY`.
-  private static func section(_ kind: String, _ name: String, in path: String) -> [String: String] {
+  private static func section(_ kind: String, _ name: String, in path: String) throws
+    -> [String: String]
+  {
     var (values, isInside) = ([String: String](), false)
     var parent: (key: String, indent: Int)?
-    let text = ((try? Files.contents(path)) ?? []).text.drop { $0 == "\u{FEFF}" }
+    // A file that cannot be read may name an endpoint, whose requests would go to Amazon instead.
+    guard Files.status(path) != nil else { return [:] }
+    let text = try Files.contents(path).text.drop { $0 == "\u{FEFF}" }
     for raw in text.split(whereSeparator: \.isNewline) {
       let (line, indent) = (raw.trimmed, raw.prefix(while: \.isWhitespace).count)
       if line.hasPrefix("[") {

@@ -25,7 +25,6 @@ enum WorkerProcess {
     guard let text = unsafe getenv(variable).map({ unsafe String(cString: $0) }) else { return nil }
     unsafe unsetenv(variable)
     // The parent has the same settings and standard error.
-    S3Settings.suppressWarnings()
     return WorkerBootstrap(text: text)
   }
 
