@@ -37,8 +37,11 @@ final class Call: @unchecked Sendable {
   var weight = 1
   /// Its session and sequence number, which all attempts share.
   var number: SessionNumber?
-  /// Whether it is part of a pipeline, whose reads must not overtake writes that wait for a session.
-  var keepsOrder = false
+  /// Whether it has commands of a pipeline.
+  var isPipelined = false
+  /// The number of earlier calls of its pipeline that it waits for, and the calls that wait for it.
+  var awaitedCount = 0
+  var successors: [Call] = []
   /// Whether an attempt had an unknown outcome.
   var mayHaveRun = false
   /// Whether an attempt waits for its reply.
@@ -74,6 +77,13 @@ final class Call: @unchecked Sendable {
 
   /// Whether it may be sent again, given what is known about earlier attempts.
   var mayRetry: Bool { !mayHaveRun || effect != .other }
+
+  /// Holds it back until another call has completed. Call this before it begins.
+  func wait(for earlier: Call?) {
+    guard let earlier, !earlier.isComplete, earlier.successors.last !== self else { return }
+    earlier.successors.append(self)
+    awaitedCount += 1
+  }
 
   func makeCancellable() {
     if exchange(&isLate, with: true) { return }

@@ -37,6 +37,8 @@ final class CallGroup {
 
   /// Small enough not to delay other clients of the shard.
   static let membersMax = 64
+  /// `appendTransaction` writes a command's word count with at most three digits.
+  static let wordsMax = 999
 
   private let bytes: [UInt8]
   var members: [SmallCommand]

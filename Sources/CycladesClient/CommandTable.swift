@@ -186,8 +186,8 @@ final class CommandTable: Sendable {
   }
 
   /// `nil` unless the command may share a call with others.
-  func smallRoute(_ command: StoreCommand) -> SmallRoute? {
-    guard command.encoded.count <= SmallCommand.bytesMax, let name = Name(of: command),
+  func smallRoute(_ command: StoreCommand, bytesMax: Int = SmallCommand.bytesMax) -> SmallRoute? {
+    guard command.encoded.count <= bytesMax, let name = Name(of: command),
       let index = index(of: name), case let entry = entries[index].entry, entry.isGroupable,
       !entry.isStateful, let slot = entry.slotOfOnlyKey(command),
       // With GET, SET replies with a value of any size.

@@ -55,12 +55,13 @@ extension StoreClient {
         + "send fewer at once or raise commandsMax"
       return complete(call, .failure(StoreClientError(.overloaded, .notDone, message)))
     }
-    call.deadline = deadline
     call.index = calls.count
     calls.append(call)
     call.weight = call.group?.members.count ?? 1
     pendingCount += call.weight
     if !isTicking { startTicking() }
+    guard call.awaitedCount == 0 else { return }
+    call.deadline = deadline
     dispatch(call)
   }
 
@@ -92,9 +93,11 @@ extension StoreClient {
     } else {
       statistics.commands += 1
     }
-    guard let number = call.number.take() else { return }
-    number.shard.complete(number)
-    admitWaiting(number.shard)
+    if let number = call.number.take() {
+      number.shard.complete(number)
+      admitWaiting(number.shard)
+    }
+    if !call.successors.isEmpty { continuePipeline(after: call, result) }
   }
 
   /// Runs the timer for retries and timeouts while calls are pending.

@@ -60,10 +60,12 @@ extension StoreClient {
     var lists = [[SmallCommand]](repeating: [], count: 2 * (topology.shards.count + 1))
     for command in batch.commands {
       let index = 2 * (topology.shardIndex(of: command.slot) + 1) + (command.isWrite ? 1 : 0)
-      // A pipeline's reads and writes leave in its order.
-      if let earlier = lists[index ^ 1].last?.caller?.pipeline, earlier === command.caller?.pipeline
+      // A pipeline keeps its order only within one call.
+      if let pipeline = command.caller?.pipeline,
+        lists[index].count + pipeline.count > CallGroup.membersMax,
+        lists[index].last?.caller?.pipeline !== pipeline
       {
-        begin(exchange(&lists[index ^ 1], with: []), in: batch.bytes, by: deadline)
+        begin(exchange(&lists[index], with: []), in: batch.bytes, by: deadline)
       }
       if lists[index].count == 1 {
         lists[index].reserveCapacity(min(batch.commands.count, CallGroup.membersMax))
@@ -79,25 +81,31 @@ extension StoreClient {
     _ members: [SmallCommand], in bytes: [UInt8], by deadline: ContinuousClock.Instant
   ) {
     guard members.count > 1, pendingCount + members.count <= configuration.commandsMax else {
-      for member in members { begin(member, StoreCommand(member, in: bytes), by: deadline) }
+      var previous: Call?
+      for member in members {
+        begin(member, StoreCommand(member, in: bytes), after: &previous, by: deadline)
+      }
       return
     }
-    var route = members[0].route
-    for member in members { route.include(member.slot...member.slot) }
-    let call = Call(StoreCommand(members[0], in: bytes), route)
-    call.group = CallGroup(members, in: bytes)
-    call.keepsOrder = members.contains { $0.caller?.isTask == false }
-    begin(call, by: deadline)
+    begin(Call(members, in: bytes), by: deadline)
   }
 
+  /// Begins a command alone.
+  ///
+  /// - Parameter previous: The last pending call of a pipeline that began this way. A command of the same
+  ///   pipeline waits for it.
   private func begin(
-    _ member: SmallCommand, _ command: StoreCommand, by deadline: ContinuousClock.Instant
+    _ member: SmallCommand, _ command: StoreCommand, after previous: inout Call?,
+    by deadline: ContinuousClock.Instant
   ) {
     let call = Call(command, member.route)
     call.caller = member.caller
-    call.keepsOrder = member.caller?.pipeline != nil
     member.caller?.late?.call = call
+    guard let pipeline = member.caller?.pipeline else { return begin(call, by: deadline) }
+    call.isPipelined = true
+    if previous?.caller?.pipeline === pipeline { call.wait(for: previous) }
     begin(call, by: deadline)
+    if !call.isComplete { previous = call }
   }
 
   private func cancel(_ late: LateReply) {
@@ -124,7 +132,7 @@ extension StoreClient {
   }
 
   /// Gives each member its reply. One that the server refused is sent again alone, so that it gets
-  /// the redirect, retry or error of its own.
+  /// the redirect, retry or error of its own. So are the later reads of its pipeline.
   func complete(_ group: CallGroup, of call: Call, _ result: CallResult) {
     let (members, deadline) = (group.members, call.deadline ?? .now)
     var (replies, failure) = ([CallGroup.Reply](), StoreClientError?.none)
@@ -141,6 +149,7 @@ extension StoreClient {
     let strings = group.strings
     var remote: [(Caller, CallGroup.Reply)] = []
     var completedCount: UInt64 = 0
+    var resent: Call?
     for (index, member) in members.enumerated() {
       guard let caller = member.caller else { continue }
       if member.isLocal, index + 3 < members.count { members[index + 3].caller?.prefetchTask() }
@@ -152,6 +161,9 @@ extension StoreClient {
           reason.isEmpty ? failure.message : group.command(of: member).shortName + reason
         caller.resume(
           .failure(StoreClientError(failure.code, outcome, message, failure.serverError)))
+      } else if let pipeline = resent?.caller?.pipeline, pipeline === caller.pipeline {
+        begin(member, group.command(of: member), after: &resent, by: deadline)
+        continue
       } else if index < replies.count, replies[index].error == nil {
         if member.isLocal || !caller.isTask || members.count < Self.handOverMin {
           caller.resume(replies[index], strings)
@@ -160,18 +172,20 @@ extension StoreClient {
           remote.append((caller, replies[index]))
         }
       } else if caller.pipeline != nil, index < replies.count, let error = replies[index].error,
-        ["ERR", "WRONGTYPE"].contains(error.kind)
+        member.isWrite || ["ERR", "WRONGTYPE"].contains(error.kind)
       {
         // Sent again, it would come after the rest of its pipeline.
         let message = "\(group.command(of: member).shortName): \(error.description)"
         caller.resume(.failure(StoreClientError(.server, .notDone, message, error)))
       } else {
-        begin(member, group.command(of: member), by: deadline)
+        begin(member, group.command(of: member), after: &resent, by: deadline)
         continue
       }
       completedCount += 1
     }
     statistics.commands += completedCount
+    // A call with successors belongs to one pipeline.
+    resent?.successors += exchange(&call.successors, with: [])
     if remote.isEmpty { return }
     // Resuming a task on another thread takes longer than all else that the actor does for it.
     // Meanwhile the tasks that are running already could send nothing, and the server would idle.
@@ -180,6 +194,17 @@ extension StoreClient {
 
   /// The size from which a group's tasks are resumed by a task in the global pool.
   private static let handOverMin = 8
+}
+
+extension Call {
+  /// Makes the call of several commands for one shard, which are all reads or all writes.
+  convenience init(_ members: [SmallCommand], in bytes: [UInt8]) {
+    var route = members[0].route
+    for member in members { route.include(member.slot...member.slot) }
+    self.init(StoreCommand(members[0], in: bytes), route)
+    group = CallGroup(members, in: bytes)
+    isPipelined = members.contains { $0.caller?.isTask == false }
+  }
 }
 
 extension StoreClientError {

@@ -5,8 +5,9 @@ extension StoreClient {
   /// Pipelines commands and returns their results in the same order. Each succeeds or fails on its
   /// own, and blocking commands are refused.
   ///
-  /// The commands of one shard are sent in order, but a retry after a failover or a redirect may
-  /// reorder them. Use ``transaction(_:)`` where that matters.
+  /// The commands of one shard take effect in their order, also across redirects, failovers and
+  /// reconnects. Consecutive reads of one key each share a round trip, as do such common writes as
+  /// SET, INCR and HSET. Any other command takes its own.
   public nonisolated(nonsending) func sendAll(
     _ commands: [StoreCommand]
   ) async -> [Result<StoreReply, StoreClientError>] {
@@ -15,7 +16,7 @@ extension StoreClient {
       if let routes = smallRoutes(commands) {
         await sendSmall(commands, routes)
       } else {
-        await sendOneByOne(commands)
+        await sendInOrder(commands)
       }
     span.end(results.first { (try? $0.get()) == nil } ?? .success(.null))
     return results
@@ -44,14 +45,15 @@ extension StoreClient {
     return requests.indices.map { requests[$0].result(from: results[$0]) }
   }
 
-  /// `nil` unless there are commands, and all of them may share calls.
+  /// `nil` unless the commands fit one call for each shard, which those of other tasks may share.
   private nonisolated func smallRoutes(_ commands: [StoreCommand]) -> [SmallRoute]? {
-    if commands.isEmpty || Task.isCancelled { return nil }
+    if commands.isEmpty || commands.count > CallGroup.membersMax || Task.isCancelled { return nil }
     let table = table
     var routes: [SmallRoute] = []
     routes.reserveCapacity(commands.count)
     for command in commands {
-      guard let route = table.smallRoute(command) else { return nil }
+      guard let route = table.smallRoute(command), route.isWrite == (routes.first ?? route).isWrite
+      else { return nil }
       routes.append(route)
     }
     return routes
@@ -78,43 +80,87 @@ extension StoreClient {
     }.map { $0.result }
   }
 
-  private func cancel(_ pipeline: Pipeline) {
-    for isLocal in [true, false] { drainInbox(isLocal: isLocal) }
-    for call in calls where call.keepsOrder { cancel(in: call) { $0.pipeline === pipeline } }
+  private func sendInOrder(_ commands: [StoreCommand]) async -> [CallResult] {
+    if commands.isEmpty { return [] }
+    let pipeline = Pipeline(count: commands.count)
+    return await withTaskCancellationHandler {
+      await replies(to: commands, of: pipeline)
+    } onCancel: {
+      Task { await self.cancel(pipeline) }
+    }.map { $0.result }
   }
 
-  private func sendOneByOne(_ commands: [StoreCommand]) async -> [CallResult] {
-    var results = [CallResult](repeating: .success(.null), count: commands.count)
-    var (indices, calls) = ([Int](), [Call]())
+  /// A method, because a closure that does not capture the actor would run on another thread.
+  private func replies(to commands: [StoreCommand], of pipeline: Pipeline) async -> [Caller.Wakeup]
+  {
+    var plan = PipelinePlan(topology)
     for (index, command) in commands.enumerated() {
+      let caller = Caller(at: index, of: pipeline)
+      if plan.group(command, table, for: caller) { continue }
       do throws(StoreClientError) {
         let route = try route(command)
         if route.isBlocking { throw Self.blocks(command) }
-        indices.append(index)
-        calls.append(Call(command, route))
-        calls.last?.keepsOrder = true
+        plan.append(command, route, for: caller)
       } catch {
-        results[index] = .failure(error)
+        caller.resume(.failure(error))
       }
     }
-    for ((index, call), result) in zip(zip(indices, calls), await perform(calls)) {
-      let mustSplit = call.route.isSplittable && result.isCrossShard
-      results[index] = mustSplit ? await sendInParts(call.command) : result
+    let (steps, isCancelled) = (plan.steps, Task.isCancelled)
+    return await Resumption<[Caller.Wakeup]>.wait { task in
+      pipeline.wait(task)
+      let deadline = ContinuousClock.now + configuration.timeout
+      var latest: [Int: Call] = [:]
+      for (call, shards) in steps {
+        call.isCancelled = isCancelled
+        for shard in shards { call.wait(for: latest[shard]) }
+        begin(call, by: deadline)
+        for shard in shards where !call.isComplete { latest[shard] = call }
+      }
     }
-    return results
+  }
+
+  /// Sends the calls that have waited for one. Each has the whole timeout.
+  func continuePipeline(after call: Call, _ result: CallResult) {
+    var successors = exchange(&call.successors, with: [])
+    // A call that was given up may still take effect, and must not come after a later one.
+    if case .failure(let error) = result, [.timedOut, .cancelled, .closed].contains(error.code) {
+      while let next = successors.popLast() {
+        successors += exchange(&next.successors, with: [])
+        fail(next, error.code, "not sent, after the pipeline's earlier \(error.message)")
+      }
+      return
+    }
+    for next in successors where !next.isComplete {
+      next.awaitedCount -= 1
+      guard next.awaitedCount == 0 else { continue }
+      next.deadline = .now + configuration.timeout
+      dispatch(next)
+    }
+  }
+
+  private func cancel(_ pipeline: Pipeline) {
+    for isLocal in [true, false] { drainInbox(isLocal: isLocal) }
+    for call in calls where call.isPipelined { cancel(in: call) { $0.pipeline === pipeline } }
   }
 }
 
-/// Collects the replies to the small commands of one task. Unchecked: isolated to the client's actor
+/// Collects the replies to the commands of one task. Unchecked: isolated to the client's actor
 /// once its commands are posted.
 final class Pipeline: @unchecked Sendable {
+  let count: Int
   fileprivate var task: Resumption<[Caller.Wakeup]>?
   private var replies: [Caller.Wakeup]
   private var missing: Int
 
   init(count: Int) {
     replies = Array(repeating: .reply(.null), count: count)
+    self.count = count
     missing = count
+  }
+
+  /// Resumes a task when all replies are there, which they may be already.
+  fileprivate func wait(_ task: Resumption<[Caller.Wakeup]>) {
+    if missing == 0 { task.resume(exchange(&replies, with: [])) } else { self.task = task }
   }
 
   func complete(_ position: Int, _ reply: consuming Caller.Wakeup) {

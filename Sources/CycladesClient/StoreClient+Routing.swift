@@ -30,8 +30,6 @@ extension StoreClient {
         return
       }
       call.number = number
-    } else if call.keepsOrder, call.effect == .none, !shard.waiting.isEmpty {
-      return shard.waiting.append(call)
     }
     send(call, to: shard)
   }
@@ -108,7 +106,7 @@ extension StoreClient {
       case .failure(let error):
         shard.waiting = []
         for call in waiting where !call.isComplete {
-          if error.code == .server, call.effect == .numbered {
+          if error.code == .server {
             self.complete(call, .failure(error))
           } else {
             self.retryLater(call)
@@ -123,10 +121,8 @@ extension StoreClient {
     guard !isClosed, !shard.waiting.isEmpty else { return }
     while let call = shard.waiting.first {
       if !call.isComplete {
-        if call.effect == .numbered {
-          guard let number = shard.number() else { break }
-          call.number = number
-        }
+        guard let number = shard.number() else { break }
+        call.number = number
         send(call, to: shard)
       }
       shard.waiting.removeFirst()

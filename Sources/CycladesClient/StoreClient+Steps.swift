@@ -12,8 +12,8 @@ extension StoreClient {
     var isFull: Bool { indices.count == Self.commandsMax || byteCount > Self.bytesMax }
   }
 
-  /// Like ``sendAll(_:)``, but with several commands per request. Each request costs a sequence
-  /// number and a log record, and both are more expensive than a small command.
+  /// Like ``sendAll(_:)``, but in any order, with several commands per request. Each request costs a
+  /// sequence number and a log record, and both are more expensive than a small command.
   package func sendInSteps(
     _ commands: [StoreCommand]
   ) async -> [Result<StoreReply, StoreClientError>] {
@@ -53,11 +53,28 @@ extension StoreClient {
       case .failure(let error): for index in step.indices { results[index] = .failure(error) }
       }
     }
-    for (index, result) in zip(single, await sendAll(single.map { commands[$0] })) {
+    for (index, result) in zip(single, await sendInAnyOrder(single.map { commands[$0] })) {
       results[index] = result
     }
     return results.map {
       $0 ?? .failure(StoreClientError(.badReply, .done, "the reply to a transaction is too short"))
     }
+  }
+
+  private func sendInAnyOrder(_ commands: [StoreCommand]) async -> [CallResult] {
+    var results = [CallResult](repeating: .success(.null), count: commands.count)
+    var (indices, calls) = ([Int](), [Call]())
+    for (index, command) in commands.enumerated() {
+      do throws(StoreClientError) {
+        let route = try route(command)
+        if route.isBlocking { throw Self.blocks(command) }
+        indices.append(index)
+        calls.append(Call(command, route))
+      } catch {
+        results[index] = .failure(error)
+      }
+    }
+    for (index, result) in zip(indices, await perform(calls)) { results[index] = result }
+    return results
   }
 }

@@ -55,6 +55,65 @@ extension ServerTests {
       }
     }
 
+    private static func setConcurrently(_ count: Int, to value: String, _ client: StoreClient) async
+      -> [Result<StoreReply, StoreClientError>]
+    {
+      await withTaskGroup { group in
+        for key in 0..<count {
+          group.addTask { await client.sendAll([StoreCommand("SET", "k\(key)", value)])[0] }
+        }
+        return await group.reduce(into: []) { $0.append($1) }
+      }
+    }
+
+    /// The first and the third request get the refusal.
+    @Test(
+      "a retry keeps the order of a pipeline's writes",
+      arguments: [
+        "-TRYAGAIN", "-MOVED 7", "-CLUSTERDOWN", "-UNKNOWNOUTCOME", "-NOSESSION", "-OOM",
+      ],
+      [(count: 40, size: 1), (700, 1), (200, 2000), (4, 70_000)])
+    func orderedWrites(refusal: String, pipeline: (count: Int, size: Int)) async throws {
+      let (attempts, applied) = (Counter(), Numbers())
+      try await withClient { words, port in
+        guard words.contains("ONCE") else { return nil }
+        let isGroup = words.contains("EXEC")
+        // After OOM, the members of a group are sent alone.
+        if [1, 3].contains(attempts.add()), refusal != "-OOM" || isGroup {
+          return "\(refusal) 127.0.0.1:\(port)\r\n"
+        }
+        let numbers = words.filter { $0.hasPrefix("k") }.compactMap { Int($0.dropFirst()) }
+        applied.append(numbers)
+        return (isGroup ? "*\(numbers.count)\r\n" : "")
+          + String(repeating: "+OK\r\n", count: numbers.count)
+      } _: { client in
+        let value = String(repeating: "v", count: pipeline.size)
+        let commands = (0..<pipeline.count).map { StoreCommand("SET", "k\($0)", value) }
+        #expect(await client.sendAll(commands).allSatisfy { (try? $0.get()) != nil })
+        #expect(applied.all == Array(0..<pipeline.count))
+      }
+    }
+
+    @Test(
+      "a retry keeps the order of a pipeline's reads, among themselves and among writes",
+      arguments: ["GET GET GET GET", "GET SET GET SET", "SET GET GET SET"], [1, 2])
+    func orderedReads(names: String, refused: Int) async throws {
+      let (attempts, clock, writes) = (Counter(), Counter(), Numbers())
+      try await withClient { words, _ in
+        guard words.contains("GET") || words.contains("SET") else { return nil }
+        if attempts.add() == refused { return "-TRYAGAIN not executed\r\n" }
+        let time = clock.add()
+        if words.contains("SET") { writes.append([time]) }
+        return ":\(time)\r\n"
+      } _: { client in
+        let names = names.split(separator: " ").map(String.init)
+        let times = try await client.sendAll(names.map { StoreCommand($0, "k") })
+          .map { try #require($0.get().integer) }
+        #expect(times == times.sorted())
+        #expect(writes.all.count == names.count { $0 == "SET" })
+      }
+    }
+
     @Test("a session of which the shard takes no more commands is left for another one")
     func staleSession() async throws {
       let attempts = Counter()
@@ -99,7 +158,7 @@ extension ServerTests {
       } _: { client in
         // Too large to share a sequence number.
         let value = String(repeating: "v", count: 1100)
-        async let results = client.sendAll((0..<600).map { StoreCommand("SET", "k\($0)", value) })
+        async let results = Self.setConcurrently(600, to: value, client)
         while attempts.count < 512 { try await Task.sleep(for: .milliseconds(5)) }
         await client.close()
         let notDone = await results.count {
@@ -130,8 +189,8 @@ extension ServerTests {
       try await withClient(sendCap: 4 << 20) { _, _ in
         nil
       } _: { client in
-        let value = [UInt8](repeating: 0x78, count: 200_000)
-        let results = await client.sendAll((0..<60).map { StoreCommand("SET", "k\($0)", value) })
+        let results = await Self.setConcurrently(
+          60, to: String(repeating: "x", count: 200_000), client)
         #expect(results.allSatisfy { (try? $0.get()) != nil })
         #expect(await client.statistics.lostConnections == 0)
       }
@@ -161,6 +220,12 @@ extension ServerTests {
 }
 
 private struct Readable: Error {}
+
+private final class Numbers: Sendable {
+  private let values = Mutex([Int]())
+  var all: [Int] { values.withLock { $0 } }
+  func append(_ more: [Int]) { values.withLock { $0 += more } }
+}
 
 /// How often something happened.
 private final class Counter: Sendable {

@@ -29,6 +29,29 @@ extension ServerTests {
       }
     }
 
+    @Test("a long pipeline keeps its order while connections break", arguments: [1, 16])
+    func reconnects(shards: Int) async throws {
+      try await SingleNode.with(shards: shards) { node, _ in
+        let client = try await node.connect(node.cluster)
+        let commands = (0..<3000).map { index in
+          let key = "list \(index % 5)"
+          if index % 500 == 499 { return StoreCommand("EXISTS", "list 0", "list 1") }
+          return index % 7 == 6 ? StoreCommand("LLEN", key) : StoreCommand("RPUSH", key, index)
+        }
+        async let results = client.sendAll(commands)
+        for _ in 0..<3 {
+          try await Task.sleep(for: .milliseconds(20))
+          try node.cutConnections()
+        }
+        var lengths = [Int](repeating: 0, count: 5)
+        for (index, result) in await results.enumerated() where index % 500 != 499 {
+          if index % 7 != 6 { lengths[index % 5] += 1 }
+          try #require(try result.get().integer == lengths[index % 5], "command \(index)")
+        }
+        await client.close()
+      }
+    }
+
     @Test("many tasks on the reactor and beside it lose and repeat nothing")
     func concurrent() async throws {
       try await SingleNode.with { node, _ in

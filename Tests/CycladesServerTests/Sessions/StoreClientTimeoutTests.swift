@@ -207,7 +207,7 @@ extension ServerTests {
           StoreCommand("SET", "a", 1), StoreCommand("SET", "b", 1), StoreCommand("GET", "a"),
         ]
         let task = Task { await client.sendAll(commands) }
-        while arrived.count < 2 { try await Task.sleep(for: .milliseconds(1)) }
+        while arrived.count < 1 { try await Task.sleep(for: .milliseconds(1)) }
         task.cancel()
         let errors = await task.value.compactMap(\.failure)
         #expect(errors.map(\.outcome) == [.unknown, .unknown, .notDone])
