@@ -112,9 +112,20 @@ for node in 1 2 3; do
     --data "$data/node-$node" --export "$folder/left-$node"
   copies+=(--input "$folder/left-$node")
 done
-"$cyclades" restore --check "${copies[@]:0:2}" 2>&1 | grep "no input has hash slots" \
-  || fail "two folders of five cannot have all shards"
 start 1 "$folder/one"
+for action in --check --commands "--connect=127.0.0.1:$plain"; do
+  "$cyclades" restore "$action" "${copies[@]:0:2}" >"$folder/printed" 2>"$folder/refusal" \
+    && fail "one folder of five cannot have all shards"
+  grep "no input has hash slots" "$folder/refusal" || fail "the missing slots are not named"
+  [ ! -s "$folder/printed" ] || fail "a refused restore has printed something"
+done
+[ "$(redis-cli -p "$plain" DBSIZE)" = 0 ] || fail "a refused restore has written keys"
+"$cyclades" restore --connect "127.0.0.1:$plain" --allow-partial "${copies[@]:0:2}"
+redis-cli -p "$plain" FLUSHALL >/dev/null
+redis-cli -p "$plain" CONFIG SET maxmemory 100000 maxmemory-policy allkeys-lru >/dev/null
+"$cyclades" restore --connect "127.0.0.1:$plain" "${copies[@]}" && fail "evicted keys count as restored"
+redis-cli -p "$plain" CONFIG SET maxmemory 0 maxmemory-policy noeviction >/dev/null
+redis-cli -p "$plain" FLUSHALL >/dev/null
 "$cyclades" restore --connect "127.0.0.1:$plain" "${copies[@]}" 2>"$folder/warnings"
 grep warning "$folder/warnings" && fail "three folders of five have all shards"
 [ "$(redis-cli -p "$plain" DBSIZE)" = 1999 ] || fail "not all keys are back"

@@ -22,7 +22,7 @@ struct ServerChangesTests {
     "a change that cannot be followed is an error",
     arguments: [
       ["SWAPDB 0 1"], ["FLUSHDB"], ["SELECT 16", "SET a 1"], ["RESTORE-ASKING a 0 x"],
-      ["RESTORE a 0 x"],
+      ["RESTORE a 0 x"], ["XADD x IDMP p i 1-1 a b"], ["XIDMPRECORD x p i 1-1"],
     ])
   func refusals(lines: [String]) {
     var changes = ServerChanges(ownsAllKeys: false)
@@ -34,9 +34,6 @@ struct ServerChangesTests {
   @Test(
     "what Redis 8 and Valkey 9 tell their replicas is said in older commands",
     arguments: [
-      ("HSETEX h KEEPTTL FIELDS 1 a 2.5", ["HSET h a 2.5"]),
-      ("HSETEX fields FNX FIELDS 2 a 5 b 6", ["HSET fields a 5 b 6"]),
-      ("HPERSIST h FIELDS 1 a", []),
       ("HGETDEL h FIELDS 2 a b", ["HDEL h a b"]),
       ("SET s b ifeq a PXAT 1798020467424", ["SET s b PXAT 1798020467424"]),
       ("SET ifeq IFEQ", ["SET ifeq IFEQ"]),
@@ -52,7 +49,6 @@ struct ServerChangesTests {
       ("XADD x DELREF 1-1 a b", ["XADD x 1-1 a b"]),
       ("XTRIM x MINID 3 KEEPREF", ["XTRIM x MINID 3"]),
       // What has no older form is left to be refused.
-      ("HSETEX h PXAT 1798020467423 FIELDS 1 a 5", ["HSETEX h PXAT 1798020467423 FIELDS 1 a 5"]),
       ("XADD x ACKED MAXLEN 2 1-1 a b", ["XADD x ACKED MAXLEN 2 1-1 a b"]),
       ("XDELEX x ACKED IDS 1 1-1", ["XDELEX x ACKED IDS 1 1-1"]),
       // It leaves entries that were not pending, which XDEL would not.
@@ -62,12 +58,12 @@ struct ServerChangesTests {
     ])
   func newerCommands(said: String, older: [String]) throws {
     func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }
-    var changes = ServerChanges()
+    var changes = ServerChanges(allowsPartial: true)
     #expect(try changes.requests([words(said)]) == older.map(words))
   }
 
   @Test(
-    "from cluster version 3, the TTLs of hash fields are followed",
+    "the TTLs of hash fields are followed",
     arguments: [
       ("HPERSIST h FIELDS 1 a", "HPERSIST h FIELDS 1 a"),
       ("HSETEX nx fnx KEEPTTL FIELDS 1 NX XX", "HSETEX nx KEEPTTL FIELDS 1 NX XX"),
@@ -76,7 +72,7 @@ struct ServerChangesTests {
     ])
   func fieldTTLs(said: String, done: String) throws {
     func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }
-    var changes = ServerChanges(hasFieldTTLs: true)
+    var changes = ServerChanges()
     #expect(try changes.requests([words(said)]) == [words(done)])
   }
 

@@ -128,6 +128,14 @@ class RDBTest(unittest.TestCase):
         # Leaders may move between the nodes' files.
         wait_for(has_each_key_once, "a backup with each key once")
 
+    def test_import_refuses_the_file_of_one_node(self):
+        path, target = self.servers.folder / "node.rdb", self.servers.target()
+        self.redis_cli("-p", self.cluster.port - 100, "--rdb", path)
+        code, output = self.servers.run_import(path, target)
+        self.assertEqual((code, "--single-node" in output, target.dbsize()), (1, True, 0), output)
+        code, output = self.servers.run_import(path, target, "--single-node")
+        self.assertEqual((code, target.dbsize()), (0, self.load(path).dbsize()), output)
+
     def test_import_reads_the_file(self):
         target = self.servers.target()
         code, output = self.servers.run_import(self.cluster.url, target)

@@ -7,11 +7,13 @@ Tests of features that the source server does not have are skipped.
 """
 
 import gzip
+import os
 import pathlib
 import signal
 import subprocess
 import sys
 import unittest
+from unittest import mock
 
 from fixtures import Client, Servers, contents, wait_for
 
@@ -55,6 +57,9 @@ class ImportTest(unittest.TestCase):
         self.assertIn(text, output)
         self.assertEqual((self.target.dbsize(), self.target.function_list()), (0, []), output)
         return output
+
+    def use_password(self, password):
+        self.enterContext(mock.patch.dict(os.environ, REDISCLI_AUTH=password))
 
     def assert_same(self, *sources, db=0):
         expected = sorted(key for source in sources for key in contents(source))
@@ -176,7 +181,8 @@ class ImportTest(unittest.TestCase):
                        check=True)
         source = self.servers.source("--loadmodule", module)
         fill(source)
-        self.assertIn("auxiliary data of module probe-aux", self.imported(source.url))
+        self.refused(source.url, "auxiliary data of module probe-aux")
+        self.assertIn("auxiliary data of module probe-aux", self.imported(source.url, "--allow-partial"))
         self.assert_same(source)
         for flags in ((), ("--scan",)):
             self.target.flushall()
@@ -259,11 +265,14 @@ class ImportTest(unittest.TestCase):
     def test_urls(self):
         source = self.servers.source("--requirepass", "p@ss/w:rd", password="p@ss/w:rd")
         fill(source)
-        for url in ("redis://:p%40ss%2Fw%3Ard@{}/0", "REDIS://default:p@ss/w:rd@{}/", "valkey://p%40ss%2Fw%3Ard@{}/3"):
+        self.refused(source.url, "REDISCLI_AUTH")
+        for url in ("redis://:p%40ss%2Fw%3Ard@{}/0", "redis://default:p@ss/w:rd@{}/", "redis://p%40ss%2Fw%3Ard@{}"):
+            self.refused(url.format(source.address), "no password")
+        self.use_password("p@ss/w:rd")
+        for url in ("redis://{}/0", "REDIS://default@{}/", "valkey://d%65fault:@{}/3"):
             self.imported(url.format(source.address))
             self.assert_same(source)
             self.target.flushall()
-        self.refused(source.url, "REDISCLI_AUTH")
 
     def test_no_message_has_the_password(self):
         source = self.servers.source("--requirepass", "other", password="other")
@@ -278,7 +287,9 @@ class ImportTest(unittest.TestCase):
             ["import", "--connect", target, "--from", source.url, urls[0]],
             ["import", "--connect", target, "--from", source.url, f"--form={urls[0]}"],
             ["import", "--connect", target, "--from", source.url, f"--follow={urls[0]}"],
-            ["imports", urls[0]]]
+            ["imports", urls[0]]] + [
+            ["import", "--connect", target, "--from", server.url] for server in (source, without_auth)]
+        self.use_password("hunter2")
         for line in lines:
             with self.subTest(line):
                 result = subprocess.run([CYCLADES, *line], capture_output=True, text=True, check=False)
@@ -302,21 +313,33 @@ class ImportTest(unittest.TestCase):
         fifth = self.enterContext(Client(source.port, db=5))
         fill(fifth)
         source.function_load(LIBRARY)
-        url = f"redis://reader:secret@{source.address}"
+        url = f"redis://reader@{source.address}"
+        self.use_password("secret")
         for denied, scans in ((["-sync"], False), (["-sync", "-psync"], True), (["-sync", "-psync", "-info"], True)):
             source.execute_command("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+@all", *denied)
-            self.assertEqual("not a point-in-time snapshot" in self.imported(url), scans)
+            if scans:
+                self.refused(url, "--scan")
+            self.imported(url, *["--scan"] * scans)
             self.assert_same(source)
             self.assert_same(fifth, db=5)
             self.assertEqual(self.target.fcall("one", 0), 1)
             self.target.flushall()
             self.target.function_flush()
         self.refused(url, "cannot be followed", "--follow")
+        source.execute_command("ACL", "SETUSER", "reader", "+info", "-function")
+        self.refused(url, "FUNCTION DUMP", "--scan")
+        self.assertIn("left out: any function", self.imported(url, "--scan", "--allow-partial"))
+        self.target.flushall()
+        source.function_flush()
+        self.assertNotIn("left out", self.imported(url, "--scan"))
+        self.target.flushall()
         source.execute_command("ACL", "SETUSER", "reader", "resetkeys", "~key:*")
-        self.refused(url, "refused DUMP")
+        self.refused(url, "refused DUMP", "--scan")
+        self.use_password("")
         managed = self.servers.source("--rename-command", "SYNC", "", "--rename-command", "PSYNC", "")
         fill(managed)
-        self.imported(managed.url)
+        self.refused(managed.url, "--scan")
+        self.imported(managed.url, "--scan")
         self.assert_same(managed)
 
     # Redis Cluster
@@ -332,7 +355,9 @@ class ImportTest(unittest.TestCase):
         self.assert_same(nodes[0])
         self.target.flushall()
         nodes[0].save()
-        self.assertIn("only a part", self.imported(nodes[0].folder / "dump.rdb"))
+        self.refused(nodes[0].folder / "dump.rdb", "--single-node")
+        self.imported(nodes[0].folder / "dump.rdb", "--single-node")
+        self.assert_same(nodes[0])
         self.target.flushall()
 
         self.refused(nodes[0].url, "--single-node", "--follow", "--add")
@@ -350,6 +375,13 @@ class ImportTest(unittest.TestCase):
         nodes[0].execute_command("CLUSTER", "SETSLOT", 7, "STABLE")
         nodes[1].shutdown(nosave=True)
         self.refused(nodes[0].url, nodes[1].address)
+
+    def test_server_that_hides_whether_it_is_a_cluster_node(self):
+        source = self.servers.source("--rename-command", "INFO", "", "--rename-command", "HELLO", "")
+        fill(source)
+        self.refused(source.url, "--single-node")
+        self.imported(source.url, "--single-node")
+        self.assert_same(source)
 
     def test_cluster_with_uncovered_slots(self):
         nodes = self.cluster(ranges=((0, 5000), (6001, 16_383)))
@@ -397,7 +429,10 @@ class ImportTest(unittest.TestCase):
     def test_follow_stream_options_of_redis_8(self):
         source = self.servers.source()
         self.require(source, "xcfgset")
-        follower = self.follow(source.url)
+        self.stops(self.follow_with(source, "XADD", "t", "IDMP", "p", 1, "*", "a", 1), "idempotency IDs")
+        self.refused(source.url, "idempotency IDs")
+        source.delete("t")
+        follower = self.follow(source.url, "--allow-partial")
         for command in ("XADD s KEEPREF * a 1", "XADD s KEEPREF MAXLEN ~ 100 * KEEPREF 2", "XADD s IDMP p 1 * a 3",
                         "XADD s IDMP p 1 * a 3", "XADD s IDMPAUTO p * a 4", "XADD s IDMPAUTO p * a 4",
                         "XADD s ACKED * a 5", "XTRIM s MAXLEN 4 KEEPREF", "XCFGSET s IDMP-DURATION 50"):
@@ -405,6 +440,9 @@ class ImportTest(unittest.TestCase):
         self.finish(follower)
         self.assert_same(source)
         self.target.flushall()
+        source.delete("s")
+        for _ in range(2):
+            source.xadd("s", {"a": 1})
         source.xgroup_create("s", "group", "0")
         entry = source.xreadgroup("group", "ann", {"s": ">"})[0][1][0][0]
         self.stops(self.follow_with(source, "XACKDEL", "s", "group", "IDS", 1, entry), "XACKDEL")

@@ -14,8 +14,17 @@ package struct DumpFileWriter {
   private static let leastFormat: UInt16 = 10
 
   /// - Parameter functions: the source code of each function library.
-  package init(functions: [[UInt8]]) {
+  /// The auxiliary field of a file that has only some shards. Redis ignores it.
+  static let partMark = "cyclades-part"
+
+  package init(functions: [[UInt8]], isPart: Bool = false) {
     writer.bytes = Self.header(Self.leastFormat)
+    if isPart {
+      writer.bytes.append(0xfa)
+      for text in [Self.partMark, "1"].map({ Array($0.utf8) }) {
+        writer.append(string: text.rawSpan)
+      }
+    }
     for code in functions { writer.append(function: code) }
   }
 

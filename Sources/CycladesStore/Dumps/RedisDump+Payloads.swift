@@ -68,7 +68,7 @@ extension RedisDump {
       }
       key.commands = try decoder.commands(try decoder.reader.byte(), key.name, key.deadline)
       try verifyEnd(of: payload, decoder)
-      (key.unsupported, key.lastFieldDeadline) = (decoder.unsupported, decoder.lastFieldDeadline)
+      key.unsupported = decoder.unsupported
     } catch let damage as DumpReader.Damage {
       guard damage.kind == .unsupported else {
         throw DumpReader.Damage(description: "\(key.label): \(damage)", kind: damage.kind)

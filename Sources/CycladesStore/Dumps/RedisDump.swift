@@ -18,8 +18,6 @@ package struct RedisDump {
     /// The first one creates the key, the others add to it. Empty for an empty collection, which
     /// Redis skips too.
     package var commands: [[[UInt8]]] = []
-    /// When a hash loses its last field, if all of them have a TTL.
-    package var lastFieldDeadline: UInt64?
     /// Why Cyclades cannot store the key, such as "has the module type ReJSON-RL". There are no
     /// commands then.
     package var unsupported: String?
@@ -44,7 +42,8 @@ package struct RedisDump {
     package var replicationOffset: Int?
     /// The database that is selected at that position.
     package var replicationDatabase = 0
-    /// Whether a node of a Redis Cluster wrote it. Redis says so since 7.4, Valkey since 8.
+    /// Whether a node of a Redis Cluster wrote it. Redis says so since 7.4, Valkey since 8, and
+    /// Cyclades if the file lacks shards.
     package var isOfClusterNode = false
     /// What was skipped because Cyclades has no use for it.
     package var leftOut: Set<String> = []
@@ -126,7 +125,7 @@ package struct RedisDump {
       throw DumpReader.Damage(
         description: "\(key.label), which starts at byte \(start): \(damage)", kind: damage.kind)
     }
-    (key.unsupported, key.lastFieldDeadline) = (decoder.unsupported, decoder.lastFieldDeadline)
+    key.unsupported = decoder.unsupported
     keyCount.read += 1
     return key
   }
@@ -141,7 +140,7 @@ package struct RedisDump {
       }
     case "repl-offset": metadata.replicationOffset = number
     case "repl-stream-db": metadata.replicationDatabase = max(number ?? 0, 0)
-    case "slot-info", "cluster-asm-task": metadata.isOfClusterNode = true
+    case "slot-info", "cluster-asm-task", DumpFileWriter.partMark: metadata.isOfClusterNode = true
     default: break
     }
   }

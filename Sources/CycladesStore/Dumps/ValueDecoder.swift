@@ -14,9 +14,6 @@ struct ValueDecoder {
   var version = ClusterVersion.latest
   /// Whether hash fields may have a TTL.
   var keepsFieldTTLs: Bool { version.has(.fieldTTLs) }
-  /// When the value that was decoded last loses its last field, if it is a hash and all its fields
-  /// have a TTL.
-  private(set) var lastFieldDeadline: UInt64?
   /// Metadata that was skipped because Cyclades has no use for it.
   var leftOut: Set<String> = []
   /// Why the value that was decoded last cannot be stored, as a predicate of "the key".
@@ -51,7 +48,7 @@ struct ValueDecoder {
   mutating func commands(
     _ type: UInt8, _ name: [UInt8], _ deadline: UInt64?
   ) throws -> [[[UInt8]]] {
-    (unsupported, lastFieldDeadline) = (nil, nil)
+    unsupported = nil
     let commands = try decode(type, name, deadline)
     return unsupported == nil ? commands : []
   }
@@ -98,9 +95,6 @@ struct ValueDecoder {
     var commands = try collection("HSET", name, fields.pairs)
     for case (let index, let expiry?) in fields.deadlines.enumerated() {
       commands.expire(fields.pairs[2 * index], at: expiry)
-    }
-    if !fields.deadlines.contains(nil) {
-      lastFieldDeadline = fields.deadlines.compactMap { $0 }.max()
     }
     return commands.finished(expiringAt: deadline)
   }

@@ -44,9 +44,21 @@ package struct KeyCommands {
     expiringFields[deadline, default: []].append(field)
   }
 
-  /// Whether the commands of a key give hash fields a TTL, which needs cluster version 3.
-  package static func setsFieldTTLs(_ commands: [[[UInt8]]]) -> Bool {
-    commands.contains { $0[0].elementsEqual(fieldExpiry.utf8) }
+  /// From when the key that some commands create may be gone: when it expires, or the last of its fields
+  /// that have a TTL. `nil` if nothing expires.
+  package static func earliestExpiry(_ commands: [[[UInt8]]]) -> UInt64? {
+    var (ofKey, ofFields) = (UInt64?.none, UInt64?.none)
+    for words in commands {
+      func time(at index: Int) -> UInt64? { UInt64(String(decoding: words[index], as: UTF8.self)) }
+      if words[0].elementsEqual("SET".utf8), words.count == 5 {
+        ofKey = time(at: 4)
+      } else if words[0].elementsEqual("PEXPIREAT".utf8) {
+        ofKey = time(at: 2)
+      } else if words[0].elementsEqual(fieldExpiry.utf8), let time = time(at: 2) {
+        ofFields = max(ofFields ?? time, time)
+      }
+    }
+    return ofKey.map { min($0, ofFields ?? $0) } ?? ofFields
   }
 
   private var fieldExpiries: [[[UInt8]]] {

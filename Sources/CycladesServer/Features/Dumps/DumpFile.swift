@@ -24,10 +24,10 @@ final class DumpFile: Sendable {
     }
 
     /// Creates the file under its temporary name, or empties it.
-    func begin(functions: [[UInt8]]) throws {
+    func begin(functions: [[UInt8]], isPart: Bool = false) throws {
       if let old = descriptor.take() { Files.close(old) }
       descriptor = try Files.open(path, O_RDWR | O_CREAT | O_TRUNC)
-      (writer, byteCount) = (DumpFileWriter(functions: functions), 0)
+      (writer, byteCount) = (DumpFileWriter(functions: functions, isPart: isPart), 0)
     }
 
     func add(_ part: [UInt8], of shard: Int, slots: Range<Int>) throws {

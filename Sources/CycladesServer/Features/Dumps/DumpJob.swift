@@ -21,6 +21,8 @@ final class DumpJob {
   private let memory: MemoryManager
   /// Which shards the file has, besides the function libraries.
   private let includes: (Int) -> Bool
+  /// Whether those are the shards that this node leads.
+  private let isOfNode: Bool
   /// Gets the size of the finished file.
   private let done: (Result<Int, any Error>) -> Void
   /// Names the current attempt to the shards, and tells its late replies from those of others.
@@ -35,10 +37,12 @@ final class DumpJob {
   private static let snapshotWaitMax = Duration.seconds(600)
 
   init(
-    _ cluster: ClusterView, memory: MemoryManager, including includes: @escaping (Int) -> Bool,
+    _ cluster: ClusterView, memory: MemoryManager, isOfNode: Bool = false,
+    including includes: @escaping (Int) -> Bool,
     done: @escaping (Result<Int, any Error>) -> Void
   ) {
     self.includes = includes
+    self.isOfNode = isOfNode
     self.cluster = cluster
     self.memory = memory
     self.done = done
@@ -68,7 +72,10 @@ final class DumpJob {
       guard let functions = cluster.map?.functions.all.map(\.code) else {
         return retry("the cluster map is not available")
       }
-      write({ try $0.begin(functions: functions) }, then: { job, _ in job.takeSnapshots() })
+      let isPart = isOfNode && !cluster.table.shards.allSatisfy(includes)
+      write(
+        { try $0.begin(functions: functions, isPart: isPart) },
+        then: { job, _ in job.takeSnapshots() })
     }
   }
 

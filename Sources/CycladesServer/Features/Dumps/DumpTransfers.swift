@@ -80,7 +80,8 @@ final class DumpTransfers: Feature {
     let transfer = Transfer(client)
     transfers.insert(transfer, for: client.connection)
     let start = client.port == .cluster ? client.connectedAt : nil
-    transfer.job = DumpJob(cluster, memory: memory) { [router] shard in
+    let isOfNode = start != nil && !options.hasOnlyFunctions
+    transfer.job = DumpJob(cluster, memory: memory, isOfNode: isOfNode) { [router] shard in
       if options.hasOnlyFunctions { return false }
       return start.map { router.leadership.hasLed(UInt32(shard), since: $0) } ?? true
     } done: { [weak self, weak transfer] result in

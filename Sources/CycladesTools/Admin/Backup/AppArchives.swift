@@ -60,7 +60,7 @@ extension RestoreCommand {
     }
     let store: any ArchiveStore = try s3 ?? ArchiveFolder(path: input[0])
     let listing = try ArchiveListing(store)
-    let chains = check ? listing.chains : [try listing.chain(for: at.map(milliseconds))]
+    let chains = check ? listing.chains : [try listing.chain(for: at.map(Self.milliseconds))]
     let terminal = Terminal(descriptor: STDERR_FILENO)
     defer { terminal.clear() }
     var local = try ArchiveFolder(path: target?.path ?? remote?.localPath ?? input[0])
@@ -112,17 +112,42 @@ extension RestoreCommand {
     }
   }
 
-  private func milliseconds(_ text: String) throws -> UInt64 {
+  /// Reads a time of RFC 3339.
+  static func milliseconds(_ text: String) throws -> UInt64 {
     let style = Date.ISO8601FormatStyle(
       timeZoneSeparator: .colon, includingFractionalSeconds: text.contains("."))
     // The parser carries a day too many into the next month.
     let day = Date.ISO8601FormatStyle().year().month().day()
-    guard let date = try? style.parse(text), date.timeIntervalSince1970 > 0,
+    guard hasTimeAndZone(text), let date = try? style.parse(text), date.timeIntervalSince1970 > 0,
       (try? day.format(day.parse(String(text.prefix(10))))) == String(text.prefix(10))
     else {
       throw CommandFailure(
         "--at: '\(text)' is not a time with a zone, such as 2027-01-03T14:05:00Z")
     }
     return UInt64((date.timeIntervalSince1970 * 1000).rounded())
+  }
+
+  /// Whether a time of day and a zone follow the date, and nothing else. The parser takes any numbers, and
+  /// ignores what follows the zone.
+  private static func hasTimeAndZone(_ text: String) -> Bool {
+    var rest = text.dropFirst(10)
+    func skip(_ character: Character) -> Bool {
+      guard rest.first == character else { return false }
+      rest.removeFirst()
+      return true
+    }
+    func number(below limit: Int) -> Bool {
+      let digits = rest.prefix(2)
+      rest = rest.dropFirst(2)
+      return digits.count == 2 && digits.allSatisfy(\.isNumber) && Int(digits) ?? limit < limit
+    }
+    guard skip("T"), number(below: 24), skip(":"), number(below: 60), skip(":"), number(below: 60)
+    else { return false }
+    if skip(".") { rest = rest.drop(while: \.isNumber) }
+    if skip("Z") { return rest.isEmpty }
+    guard skip("+") || skip("-"), number(below: 24) else { return false }
+    if rest.isEmpty { return true }
+    _ = skip(":")
+    return number(below: 60) && rest.isEmpty
   }
 }

@@ -39,6 +39,9 @@ package struct RestoreCommand: AsyncParsableCommand {
   @Flag(help: "Print the backup as Redis commands, for 'redis-cli --pipe'.")
   var commands = false
 
+  @Flag(help: "Accept exports that lack some hash slots, and restore the others.")
+  var allowPartial = false
+
   @Option(
     help: ArgumentHelp(
       "Verify the backup of a Swift app and copy it into this new folder, for `restoringFrom`.",
@@ -82,6 +85,7 @@ package struct RestoreCommand: AsyncParsableCommand {
       return try fetchApp(folders[0].directory, to: target)
     }
     let backup = try BackupSet(folders)
+    try checkSlots(of: backup)
     let terminal = Terminal(descriptor: STDERR_FILENO)
     defer { terminal.clear() }
     var keys = 0
@@ -90,12 +94,6 @@ package struct RestoreCommand: AsyncParsableCommand {
       keys += try copy.verifiedKeyCount(backup.cluster)
     }
     terminal.clear()
-    for slots in backup.missing {
-      writeAll(
-        "warning: no input has hash slots \(slots.lowerBound) to \(slots.upperBound), so "
-          + "their keys cannot be restored. Add other nodes' exports with --input\n",
-        to: STDERR_FILENO)
-    }
     if commands { return try Self.printCommands(backup) }
     guard let connect else {
       return print(
@@ -104,8 +102,8 @@ package struct RestoreCommand: AsyncParsableCommand {
       )
     }
     let count = try await TargetCluster.with(connect) { cluster in
-      if try await !cluster.hasFieldTTLs() { try Self.refuseFieldTTLs(in: backup) }
       var (count, begun) = (0, 0)
+      var written = WrittenKeys()
       if let functions = backup.functions {
         var dialogue = try await cluster.dialogue()
         _ = try await dialogue.ask(Self.restoring(functions), within: .seconds(30))
@@ -124,10 +122,20 @@ package struct RestoreCommand: AsyncParsableCommand {
         }
         count += try await cluster.write {
           let batch = try batches.take()
+          if let batch { written.add(batch) }
           begun += batch?.keyCount ?? 0
           terminal.progress(Double(begun) / Double(max(keys, 1)), "\(begun.grouped) keys")
           return batch
         }
+      }
+      if let shortfall = try await written.shortfall(in: cluster) {
+        terminal.clear()
+        guard allowPartial else {
+          throw CommandFailure(
+            "\(shortfall). The restore is incomplete: raise --max-memory, run FLUSHALL and restore again"
+          )
+        }
+        terminal.line("warning: \(shortfall)")
       }
       return count
     }
@@ -135,16 +143,16 @@ package struct RestoreCommand: AsyncParsableCommand {
     print("Restored \(count.grouped) keys in \(time.text).")
   }
 
-  private static func refuseFieldTTLs(in backup: BackupSet) throws {
-    for copy in backup.copies {
-      try copy.forEachKey(backup.cluster) { commands in
-        guard KeyCommands.setsFieldTTLs(commands) else { return }
-        let name = String(decoding: KeyName.own(commands[0][1]).prefix(128), as: UTF8.self)
-        throw CommandFailure(
-          "key '\(name)' \(TargetCluster.needsFieldTTLs). Upgrade all nodes first. Nothing was written"
-        )
-      }
+  private func checkSlots(of backup: BackupSet) throws {
+    if backup.missing.isEmpty { return }
+    let ranges = backup.missing.map { "\($0.lowerBound) to \($0.upperBound)" }
+    let gap = "no input has hash slots \(ranges.joined(separator: ", "))"
+    guard allowPartial else {
+      throw CommandFailure(
+        "\(gap). Add other nodes' exports with --input, or use --allow-partial to go on without "
+          + "the keys of those slots. Nothing was written")
     }
+    writeAll("left out: some keys, because \(gap)\n", to: STDERR_FILENO)
   }
 
   private static func restoring(_ functions: Data) -> [[UInt8]] {

@@ -58,23 +58,6 @@ struct TargetCluster {
     try await ServerDialogue.begin(with: address, on: client.executor, timeout: .seconds(5))
   }
 
-  /// Whether hash fields can have a TTL, as from cluster version 3.
-  ///
-  /// It asks by a write that changes nothing, because a new cluster may reach its version only
-  /// just before its first write.
-  func hasFieldTTLs() async throws -> Bool {
-    var dialogue = try await dialogue()
-    do {
-      _ = try await dialogue.ask(["HGETEX", "-", "FIELDS", "1", "-"], within: .seconds(30))
-      return true
-    } catch let error as StoreServerError {
-      return error.kind != "ERR"
-    }
-  }
-
-  /// Why a key cannot be written if ``hasFieldTTLs()`` is false, as a predicate of "the key".
-  static let needsFieldTTLs = "has hash fields with a TTL, which need cluster version 3"
-
   /// Writes batches of keys concurrently until `next` has no more; returns the number of keys.
   ///
   /// - Parameter next: Returns the next batch, which must share no key with an earlier one; `nil`
@@ -154,6 +137,10 @@ struct KeyBatch {
   private var long: [(key: [UInt8], steps: [[StoreCommand]])] = []
   private var byteCount = 0
 
+  /// The keys' databases, and when each key that has a TTL may expire first.
+  private(set) var databases: Set<Int> = []
+  private(set) var deadlines: [UInt64] = []
+
   var keyCount: Int { short.count + long.count }
   var isFull: Bool { keyCount >= Self.keysMax || byteCount >= Self.bytesMax }
 
@@ -173,6 +160,8 @@ struct KeyBatch {
       stepBytes += size
     }
     let key = commands[0][1]
+    databases.insert(KeyName.database(of: key))
+    if let deadline = KeyCommands.earliestExpiry(commands) { deadlines.append(deadline) }
     if commands.count == 1 { short.append((key, steps[0][0])) } else { long.append((key, steps)) }
   }
 

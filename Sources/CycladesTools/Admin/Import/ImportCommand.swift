@@ -15,10 +15,9 @@ package struct ImportCommand: AsyncParsableCommand {
       The whole source is read and checked first. If anything cannot be imported, such as the \
       key of a module, nothing is written.
 
-      A source server keeps serving. It is read by replication, or by SCAN and DUMP if it refuses \
-      replication. Its password comes from REDISCLI_AUTH, or from \
-      redis://USER:PASSWORD@HOST:PORT. For a Redis Cluster, name any node: all masters are \
-      imported.
+      A source server keeps serving. It is read by replication; if it refuses that, stop its \
+      writers and use --scan. Its password comes from REDISCLI_AUTH, and its user from \
+      redis://USER@HOST:PORT. For a Redis Cluster, name any node: all masters are imported.
 
       With --follow, later changes are applied too, so that clients can switch over with a short \
       pause. Wait until the progress line says 'level' (caught up), stop the writers, and press \
@@ -50,7 +49,7 @@ package struct ImportCommand: AsyncParsableCommand {
   @Flag(help: "Read the server by SCAN and DUMP, which is not a point-in-time snapshot.")
   var scan = false
 
-  @Flag(help: "For a Redis Cluster, import only the node given in --from.")
+  @Flag(help: "For a Redis Cluster, import only the node or the node's RDB file in --from.")
   var singleNode = false
 
   @Option(
@@ -69,7 +68,7 @@ package struct ImportCommand: AsyncParsableCommand {
 
   func validate() throws {
     let url = try RedisURL(from)
-    for (isSet, flag) in [(follow, "--follow"), (scan, "--scan"), (singleNode, "--single-node")]
+    for (isSet, flag) in [(follow, "--follow"), (scan, "--scan")]
     where isSet && url == nil {
       throw ValidationError("\(flag) needs a running server: --from redis://HOST:PORT")
     }
@@ -116,7 +115,7 @@ package struct ImportCommand: AsyncParsableCommand {
         .init(follows: follow, addsToKeys: add, allowsPartial: allowPartial), terminal)
       try await importer.check(against: &limits)
       if follow { try await checkFollowing(source, importer) }
-      try describeScope(source, importer, terminal)
+      try checkScope(source, importer, terminal)
       try await importer.loadFunctions(into: cluster)
     } catch {
       throw CommandFailure("\(error). Nothing was written")
@@ -128,13 +127,13 @@ package struct ImportCommand: AsyncParsableCommand {
       let followers = try await followers(of: source, importer, into: cluster, limits)
       let count = try await Follower.run(followers, terminal)
       try await source.cluster?.verifyUnchanged()
-      try await Self.restoreTTLs(cluster, limits, terminal)
+      try await Self.restoreTTLs(cluster, terminal)
       print("Applied \(count.grouped) changes. The cluster has caught up with the source.")
     } catch {
       let advice = add && !follow ? "repeat the command" : "start again with an empty cluster"
       var message = "\(error). The import is incomplete: \(advice)"
       // The imported keys may be the only copy left, so restore their TTLs.
-      if follow, (try? await Self.restoreTTLs(cluster, limits, terminal)) == nil {
+      if follow, (try? await Self.restoreTTLs(cluster, terminal)) == nil {
         message += ". The TTLs of some keys were not restored"
       }
       throw CommandFailure(message)
@@ -145,19 +144,19 @@ package struct ImportCommand: AsyncParsableCommand {
     _ source: ServerSource, on executor: ReactorExecutor
   ) async throws -> [SourceSnapshot] {
     guard let url = try RedisURL(from) else { return [try SourceSnapshot(path: from)] }
-    let password = environmentValue("REDISCLI_AUTH").flatMap { $0.isEmpty ? nil : [$0] }
+    let password = environmentValue("REDISCLI_AUTH").flatMap { $0.isEmpty ? nil : $0 }
     let tls =
       url.usesTLS
       ? try TLS(certificate: fromTlsCertificate, key: fromTlsKey, roots: fromTlsRoots) : nil
     try await source.copy(
       from: RedisEndpoint(
-        host: url.host, port: url.port, credentials: url.credentials ?? password, tls: tls,
+        host: url.host, port: url.port, credentials: try url.credentials(password), tls: tls,
         certificateNames: [url.host], executor: executor))
     return source.copies.map(\.snapshot)
   }
 
-  /// Warns where the import covers more or less than the user may expect.
-  private func describeScope(_ source: ServerSource, _ importer: Importer, _ terminal: Terminal)
+  /// Reports that the import covers more than the URL names, and refuses a part of a Redis Cluster.
+  private func checkScope(_ source: ServerSource, _ importer: Importer, _ terminal: Terminal)
     throws
   {
     if let database = try RedisURL(from)?.database, !importer.databases.isSubset(of: [database]) {
@@ -167,13 +166,16 @@ package struct ImportCommand: AsyncParsableCommand {
     guard source.copies.isEmpty else { return }
     // Older servers do not mark their dumps, but keep this file beside them.
     let nodesFile = URL(filePath: from).deletingLastPathComponent().appending(path: "nodes.conf")
-    if importer.metadata[0].isOfClusterNode
-      || FileManager.default.fileExists(atPath: nodesFile.path)
-    {
-      terminal.line(
-        "warning: \(from) comes from a node of a Redis Cluster, and holds only a part of its keys. Import the "
-          + "dumps of the other masters with --add")
+    guard
+      importer.metadata[0].isOfClusterNode || FileManager.default.fileExists(atPath: nodesFile.path)
+    else { return }
+    let part = "\(from) comes from a node of a Redis Cluster, and holds only a part of its keys"
+    guard singleNode || allowPartial else {
+      throw CommandFailure(
+        "\(part). Import it with --single-node, and the other masters' dumps with --single-node --add"
+      )
     }
+    terminal.line("warning: \(part). Import the dumps of the other masters with --add")
   }
 
   // MARK: Following
@@ -206,7 +208,7 @@ package struct ImportCommand: AsyncParsableCommand {
       }
       let changes = ServerChanges(
         database: metadata.replicationDatabase, ownsAllKeys: !add && source.copies.count == 1,
-        allowsPartial: allowPartial, hasFieldTTLs: limits.hasFieldTTLs)
+        allowsPartial: allowPartial)
       let server = try await RedisServer(copy.endpoint)
       followers.append(
         Follower(
@@ -217,14 +219,13 @@ package struct ImportCommand: AsyncParsableCommand {
   }
 
   private static func restoreTTLs(
-    _ cluster: TargetCluster, _ limits: TargetLimits, _ terminal: Terminal
+    _ cluster: TargetCluster, _ terminal: Terminal
   ) async throws {
     do {
       try await retrying(for: .seconds(60)) {
         try await SuspendedTTLs.restoreTTLs(cluster) {
           terminal.progress(nil, "setting TTLs, \($0.grouped) keys")
         }
-        guard limits.hasFieldTTLs else { return }
         try await SuspendedTTLs.restoreFieldTTLs(cluster) {
           terminal.progress(nil, "setting TTLs, \($0.grouped) hash fields")
         }

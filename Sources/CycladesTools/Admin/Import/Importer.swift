@@ -14,7 +14,7 @@ struct Importer {
 
   /// The metadata of each snapshot; set by `check`.
   private(set) var metadata: [RedisDump.Metadata] = []
-  private(set) var keysWritten = 0
+  var keysWritten: Int { written.count }
   /// Whether keys were left out in the databases that the cluster has.
   var hasSkippedKeys: Bool { !skipped.isEmpty }
   /// The databases that have keys to import.
@@ -29,8 +29,7 @@ struct Importer {
   /// The positions, among the keys of all snapshots, of those that cannot be imported.
   private var skipped: Set<Int> = []
   private var problems = (count: 0, first: "")
-  /// When each key that was written expires, if it does.
-  private var deadlines: [UInt64] = []
+  private var written = WrittenKeys()
 
   private static let problemsShownMax = 20
   private static var clock: UInt64 { UInt64(Date().timeIntervalSince1970 * 1000) }
@@ -86,6 +85,7 @@ struct Importer {
       metadata.append(found)
       for message in found.missingKeys { report("\(snapshot.name): \(message)") }
     }
+    for what in Set(metadata.flatMap(\.leftOut)).sorted() { report(what) }
     if beyondDatabases > 0 {
       report("\(beyondDatabases.grouped) keys of databases above \(KeyName.databaseCount - 1)")
     }
@@ -162,35 +162,16 @@ struct Importer {
               !skipped.contains(position)
             else { continue }
             batch.add(commands(of: key))
-            let deadline = min(key.deadline ?? .max, key.lastFieldDeadline ?? .max)
-            if !options.follows, deadline < .max { deadlines.append(deadline) }
           }
-          keysWritten += batch.keyCount
+          written.add(batch)
           terminal.progress(Double(reader.offset) / Double(size), "\(keysWritten.grouped) keys")
           return batch.keyCount > 0 ? batch : nil
         }
       }
     }
     terminal.clear()
-    try await confirmCount(in: cluster)
-    for what in Set(metadata.flatMap(\.leftOut)).sorted() { terminal.line("left out: \(what)") }
-  }
-
-  /// An eviction policy removes keys without an error.
-  private func confirmCount(in cluster: TargetCluster) async throws {
-    var dialogue = try await cluster.dialogue()
-    var count = 0
-    for database in databases {
-      _ = try await dialogue.ask(["SELECT", String(database)], within: .seconds(30))
-      count += try await dialogue.ask(["DBSIZE"], within: .seconds(30)).integer ?? 0
-    }
-    // The cluster's clock may be ahead of this one.
-    let horizon = Self.clock + 60_000
-    guard count < keysWritten - deadlines.count(where: { $0 <= horizon }) else { return }
-    let message =
-      "the cluster has only \(count.grouped) of the \(keysWritten.grouped) keys: the others were evicted, or "
-      + "deleted by a client"
-    guard options.allowsPartial else { throw CommandFailure(message) }
-    terminal.line("warning: \(message)")
+    guard let shortfall = try await written.shortfall(in: cluster) else { return }
+    guard options.allowsPartial else { throw CommandFailure(shortfall) }
+    terminal.line("warning: \(shortfall)")
   }
 }

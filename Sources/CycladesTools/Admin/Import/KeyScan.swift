@@ -22,7 +22,7 @@ struct KeyScan {
     -> SourceSnapshot
   {
     var scan = KeyScan(server: try await RedisServer(endpoint), file: try TemporaryFile())
-    let functions = try await scan.functions(terminal)
+    let metadata = try await scan.functions()
     // Redis 7 reports the exact expiry time; a TTL is off by the latency of its reply.
     scan.hasExpireTime = (try? await scan.server.ask(["PEXPIRETIME", ""]).get()) != nil
     for database in try await scan.databases() {
@@ -30,20 +30,34 @@ struct KeyScan {
       try await scan.copy(database) { terminal.progress(nil, "scanning, \($0.grouped) keys") }
     }
     return SourceSnapshot(
-      name: endpoint.name, file: scan.file.handle, format: .scan(functions: functions))
+      name: endpoint.name, file: scan.file.handle, format: .scan(metadata))
   }
 
   private init(server: RedisServer, file: TemporaryFile) {
     (self.server, self.file) = (server, file)
   }
 
-  private func functions(_ terminal: Terminal) async throws -> [[UInt8]] {
+  /// The function libraries, or that they are left out.
+  private func functions() async throws -> RedisDump.Metadata {
+    var metadata = RedisDump.Metadata()
     switch try await server.ask(["FUNCTION", "DUMP"]) {
-    case .success(let reply): return try FunctionLibraries.codes(in: reply.bytes ?? [])
+    case .success(let reply):
+      metadata.functions = try FunctionLibraries.codes(in: reply.bytes ?? [])
     case .failure(let error):
-      terminal.line("left out: function libraries, if \(server.name) has any (\(error))")
-      return []
+      if try await mayHaveFunctions() {
+        metadata.leftOut = [
+          "any function libraries: \(server.name) refused FUNCTION DUMP (\(error))"
+        ]
+      }
     }
+    return metadata
+  }
+
+  /// Functions came with Redis 7, whose INFO counts the libraries.
+  private func mayHaveFunctions() async throws -> Bool {
+    if let count = try await server.info("memory")?["number_of_libraries"] { return count != "0" }
+    let version = try await server.info("server")?["redis_version"]
+    return version.flatMap { Int($0.prefix { $0 != "." }) } ?? 7 >= 7
   }
 
   /// The databases that may have keys, in ascending order.
@@ -123,16 +137,16 @@ struct KeyScan {
 extension KeyScan {
   /// Reads the copy back.
   struct Reader: KeyReader {
-    private(set) var metadata = RedisDump.Metadata()
+    private(set) var metadata: RedisDump.Metadata
     private(set) var offset = 0
     private let file: OpenFile
     private let now: UInt64
     private var parser = ReplyParser()
     private var records: ArraySlice<ReplyParser.Item> = []
 
-    init(_ file: OpenFile, functions: [[UInt8]], now: UInt64) {
+    init(_ file: OpenFile, metadata: RedisDump.Metadata, now: UInt64) {
       (self.file, self.now) = (file, now)
-      metadata.functions = functions
+      self.metadata = metadata
     }
 
     mutating func next() throws -> RedisDump.Key? {

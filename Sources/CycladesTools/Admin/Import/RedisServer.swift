@@ -41,7 +41,7 @@ final class RedisServer: @unchecked Sendable {
     let cause =
       error.kind == "WRONGPASS" || error.description.hasPrefix("ERR invalid password")
       ? "WRONGPASS, the user name or the password is wrong" : "the server may not expect a password"
-    throw CommandFailure("\(name) refused AUTH: \(cause). Check the URL and REDISCLI_AUTH")
+    throw CommandFailure("\(name) refused AUTH: \(cause). Check the URL's user and REDISCLI_AUTH")
   }
 
   private static func connect(to endpoint: RedisEndpoint) async throws -> Connection {
@@ -105,7 +105,7 @@ final class RedisServer: @unchecked Sendable {
       case .reply(let reply), .push(let reply): return .success(reply)
       case .failure(let error) where error.kind == "NOAUTH":
         throw CommandFailure(
-          "\(name) requires a password (NOAUTH). Set REDISCLI_AUTH, or put the password in the URL")
+          "\(name) requires a password (NOAUTH). Set REDISCLI_AUTH")
       case .failure(let error): return .failure(error)
       case nil:
         do {

@@ -1,11 +1,10 @@
 import ArgumentParser
 import FoundationEssentials
 
-/// `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`, as redis-cli and valkey-cli take it.
+/// `redis[s]://[USER@]HOST[:PORT][/DATABASE]`. It has no password, which the process list would show.
 struct RedisURL: Equatable {
   var usesTLS: Bool
-  /// The arguments of AUTH.
-  var credentials: [String]?
+  var user: String?
   var host: String
   var port = 6379
   var database: Int?
@@ -26,12 +25,10 @@ struct RedisURL: Equatable {
     var rest = text[separator.upperBound...]
     if let at = rest.lastIndex(of: "@") {
       let login = rest[..<at]
-      guard !login.contains("?password="), !login.contains("&password=") else {
-        throw Self.malformed("a query")
-      }
-      let parts = login.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-        .map { Self.percentDecoded($0) ?? String($0) }
-      if !login.isEmpty { credentials = parts[0].isEmpty ? Array(parts.dropFirst()) : parts }
+      guard !login.contains("?") else { throw Self.malformed("a query") }
+      let name = login.prefix { $0 != ":" }
+      guard login.count <= name.count + 1 else { throw Self.hasPassword }
+      if !name.isEmpty { user = Self.percentDecoded(name) ?? String(name) }
       rest = rest[at...].dropFirst()
     }
     guard !rest.contains("?") else { throw Self.malformed("a query") }
@@ -51,6 +48,20 @@ struct RedisURL: Equatable {
     guard !host.isEmpty else { throw Self.malformed("no host") }
   }
 
+  /// The arguments of AUTH.
+  func credentials(_ password: String?) throws -> [String]? {
+    guard let user else { return password.map { [$0] } }
+    // redis-cli takes what stands alone before the @ for a password.
+    guard let password else { throw Self.hasPassword }
+    return [user, password]
+  }
+
+  private static var hasPassword: ValidationError {
+    ValidationError(
+      "--from: the URL can have a user but no password, which the process list would show. Set "
+        + "REDISCLI_AUTH to the password, and write redis://[USER@]HOST[:PORT]")
+  }
+
   /// `nil` if an escape is malformed or the result is not UTF-8.
   private static func percentDecoded(_ text: Substring) -> String? {
     let pieces = text.utf8.split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
@@ -66,7 +77,7 @@ struct RedisURL: Equatable {
 
   private static func malformed(_ flaw: String) -> ValidationError {
     ValidationError(
-      "--from: the URL has \(flaw). Write redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for TLS"
+      "--from: the URL has \(flaw). Write redis://[USER@]HOST[:PORT][/DATABASE], or rediss:// for TLS"
     )
   }
 }

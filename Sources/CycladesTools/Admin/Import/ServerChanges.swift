@@ -1,7 +1,7 @@
 import CycladesStore
 
 /// Translates a server's replication stream into the commands that the cluster runs, which are
-/// those of Redis 7.0 and, from cluster version 3, those for the TTLs of hash fields.
+/// those of Redis 7.0 and those for the TTLs of hash fields.
 struct ServerChanges {
   typealias Words = [[UInt8]]
 
@@ -10,24 +10,18 @@ struct ServerChanges {
   private var mustSelect: Bool
   private let ownsAllKeys: Bool
   private let allowsPartial: Bool
-  private let hasFieldTTLs: Bool
 
   /// Commands that change no key here: those of the connection, transaction brackets, messages, and
-  /// what concerns idempotency IDs, which the cluster does not have.
+  /// the settings of idempotency IDs, which the cluster does not have.
   private static let ignored: Set<String> = [
-    "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "XCFGSET", "XIDMPRECORD",
+    "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "XCFGSET",
   ]
 
   /// - Parameters:
   ///   - ownsAllKeys: whether all keys of the cluster come from this server, so that it may flush
   ///     them.
   ///   - allowsPartial: whether to drop changes in databases that the cluster does not have.
-  ///   - hasFieldTTLs: whether hash fields can have a TTL in the cluster.
-  init(
-    database: Int = 0, ownsAllKeys: Bool = true, allowsPartial: Bool = false,
-    hasFieldTTLs: Bool = false
-  ) {
-    self.hasFieldTTLs = hasFieldTTLs
+  init(database: Int = 0, ownsAllKeys: Bool = true, allowsPartial: Bool = false) {
     (self.database, self.ownsAllKeys, self.allowsPartial) = (database, ownsAllKeys, allowsPartial)
     mustSelect = (1..<KeyName.databaseCount).contains(database)
   }
@@ -42,7 +36,7 @@ struct ServerChanges {
 
   private mutating func translate(_ words: Words) throws -> [Words] {
     let name = words.first.map(Self.name) ?? "PING"
-    if Self.ignored.contains(name) || name == "HPERSIST" && !hasFieldTTLs { return [] }
+    if Self.ignored.contains(name) { return [] }
     switch name {
     case "SELECT":
       database = Int(String(decoding: words.last!, as: UTF8.self)) ?? 0
@@ -57,7 +51,11 @@ struct ServerChanges {
       if allowsPartial, name != "MOVE", name != "COPY" { return [] }
       throw Self.refusal(words, "the cluster has no database \(database)")
     case "RESTORE" where words.count >= 4: return try restoring(words)
-    case "HSETEX" where hasFieldTTLs: return [Self.withoutConditions(words)]
+    case "XADD" where !allowsPartial && Self.hasIdempotencyID(words),
+      "XIDMPRECORD" where !allowsPartial:
+      throw Self.refusal(words, "only --allow-partial leaves out the idempotency IDs of streams")
+    case "XIDMPRECORD": return []
+    case "HSETEX": return [Self.withoutConditions(words)]
     default: return Self.older(name, words) ?? [words]
     }
   }
@@ -68,16 +66,16 @@ struct ServerChanges {
     return CommandFailure("cannot follow '\(command.joined(separator: " "))': \(cause)")
   }
 
-  /// Decodes `RESTORE key ttl payload [ABSTTL]` here, because a cluster of version 1 misreads some
-  /// payloads.
+  /// Decodes `RESTORE key ttl payload [ABSTTL]` here, to name what the cluster cannot store, and to
+  /// suspend the TTLs in the payload.
   private func restoring(_ words: Words) throws -> [Words] {
     // The connection has selected the database.
     var key = RedisDump.Key(words[1], database: 0, deadline: nil)
-    _ = try RedisDump.decode(words[3], into: &key, now: 0)
-    if let reason = key.unsupported { throw Self.refusal(words, "the key \(reason)") }
-    if !hasFieldTTLs, KeyCommands.setsFieldTTLs(key.commands) {
-      throw Self.refusal(words, "the key \(TargetCluster.needsFieldTTLs)")
+    let leftOut = try RedisDump.decode(words[3], into: &key, now: 0)
+    if let what = leftOut.first, !allowsPartial {
+      throw Self.refusal(words, "only --allow-partial leaves out \(what)")
     }
+    if let reason = key.unsupported { throw Self.refusal(words, "the key \(reason)") }
     let expire = words[4...].contains { Self.name($0) == "ABSTTL" } ? "PEXPIREAT" : "PEXPIRE"
     return [[Array("DEL".utf8), words[1]]] + key.commands
       + (words[2] == Array("0".utf8) ? [] : [[Array(expire.utf8), words[1], words[2]]])
@@ -90,7 +88,6 @@ struct ServerChanges {
   // MARK: Commands of Redis 8 and Valkey 9
 
   private static let conditions: Set<String> = ["IFEQ", "IFNE", "IFDEQ", "IFDNE"]
-  private static let ends: Set<String> = ["EX", "PX", "EXAT", "PXAT"]
 
   /// `HSETEX key [options] FIELDS ...` without its conditions. They held at the source, but may fail
   /// here, where nothing has expired yet.
@@ -130,13 +127,6 @@ struct ServerChanges {
       else { return nil }
       let options = words[(2 + 2 * count)...].filter { !["NX", "XX"].contains(self.name($0)) }
       return (0..<count).map { command("SET", words[(2 + 2 * $0)..<(4 + 2 * $0)] + options) }
-    case "HSETEX":
-      // HSETEX key [FNX | FXX] [KEEPTTL] FIELDS count (field value)...
-      guard
-        let fields = words.indices.dropFirst(2).first(where: { self.name(words[$0]) == "FIELDS" }),
-        !words[2..<fields].contains(where: { ends.contains(self.name($0)) })
-      else { return nil }
-      return [command("HSET", [words[1]] + words.dropFirst(fields + 2))]
     case "HGETDEL":
       // HGETDEL key FIELDS count field...
       guard words.count > 4 else { return nil }
@@ -150,14 +140,20 @@ struct ServerChanges {
       return [command("XDEL", [words[1]] + words.dropFirst(place + 4))]
     case "BITOP": return NewOperators.bitOperation(words)
     case "ZUNIONSTORE", "ZINTERSTORE": return NewOperators.counting(words)
-    case "XADD", "XTRIM": return withoutNewStreamOptions(words)
+    case "XADD", "XTRIM": return withoutNewStreamOptions(words).commands
     default: return nil
     }
   }
 
+  private static func hasIdempotencyID(_ words: Words) -> Bool {
+    withoutNewStreamOptions(words).isIdempotent
+  }
+
   /// `XADD key [options] id ...` and `XTRIM key options` without KEEPREF, which is what Redis 7
   /// does, and IDMP.
-  private static func withoutNewStreamOptions(_ words: Words) -> [Words]? {
+  private static func withoutNewStreamOptions(_ words: Words) -> (
+    commands: [Words]?, isIdempotent: Bool
+  ) {
     var (kept, rest) = (Array(words.prefix(2)), words.dropFirst(2))
     var (isIdempotent, trims, changesGroups) = (false, false, false)
     options: while let option = rest.first.map(name) {
@@ -178,8 +174,8 @@ struct ServerChanges {
       rest = rest.dropFirst(length)
     }
     // DELREF and ACKED matter only for trimming, where they have no older form.
-    if trims, changesGroups { return nil }
+    if trims, changesGroups { return (nil, isIdempotent) }
     // A duplicate, which added nothing, is replicated without an ID.
-    return isIdempotent && rest.first == Array("*".utf8) ? [] : [kept + rest]
+    return (isIdempotent && rest.first == Array("*".utf8) ? [] : [kept + rest], isIdempotent)
   }
 }

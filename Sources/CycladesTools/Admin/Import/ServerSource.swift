@@ -46,9 +46,11 @@ final class ServerSource {
     switch try await RedisCluster.isEnabled(on: try await RedisServer(seed)) {
     case false?: return nil
     case nil:
-      terminal.line(
-        "warning: \(seed.name) refused INFO and HELLO. If it is a node of a Redis Cluster, only its part is imported"
-      )
+      guard options.isSingleNode else {
+        throw CommandFailure(
+          "\(seed.name) refused INFO and HELLO, so it may be one node of a Redis Cluster. Allow one "
+            + "of these commands, or use --single-node to import only this server")
+      }
       return nil
     case true? where options.isSingleNode:
       terminal.line(
@@ -70,11 +72,10 @@ final class ServerSource {
       do {
         return try await synchronize(with: endpoint)
       } catch let refusal as FullSync.Refusal {
-        guard !options.follows else {
-          throw CommandFailure(
-            "\(refusal), so it cannot be followed. Stop its writers and import without --follow")
-        }
-        terminal.line("\(refusal)")
+        throw CommandFailure(
+          "\(refusal), so it cannot be \(options.follows ? "followed" : "copied at one point in time"). "
+            + "Stop its writers, and import with --scan\(options.follows ? " instead of --follow" : "")"
+        )
       }
     }
     terminal.line(

@@ -17,7 +17,7 @@ extension RedisDump: KeyReader {}
 struct SourceSnapshot {
   enum Format {
     case rdb
-    case scan(functions: [[UInt8]])
+    case scan(RedisDump.Metadata)
   }
 
   /// The path or the server's address, for messages.
@@ -41,7 +41,7 @@ struct SourceSnapshot {
       var reader: any KeyReader
       switch format {
       case .rdb: reader = try RedisDump(DumpReader { [file] in try file.bytes(upTo: $0) }, now: now)
-      case .scan(let functions): reader = KeyScan.Reader(file, functions: functions, now: now)
+      case .scan(let metadata): reader = KeyScan.Reader(file, metadata: metadata, now: now)
       }
       return try await body(&reader, max(size, 1))
     } catch let damage as DumpReader.Damage {

@@ -9,7 +9,6 @@ import CycladesTransport
 struct TargetLimits {
   /// The cluster's `--max-value`.
   let valueBytesMax: Int
-  let hasFieldTTLs: Bool
   private let reports: [StatusReport]
   private let shard: ScratchShard
   private var usedBytesBySlot = [Int](repeating: 0, count: KeySlot.count)
@@ -26,7 +25,6 @@ struct TargetLimits {
       terminal.line("warning: the sizes of values cannot be checked in advance: \(error)")
       valueBytesMax = 512 << 20
     }
-    hasFieldTTLs = try await cluster.hasFieldTTLs()
     shard = ScratchShard(valueBytesMax: valueBytesMax)
     let first = try await StatusReport.fetch(from: try parsed(connect, "connect"))
     var reports = [first]
@@ -41,7 +39,6 @@ struct TargetLimits {
 
   /// Accounts for a key; returns why the cluster would refuse it, as a predicate of "the key".
   mutating func admit(_ commands: [[[UInt8]]], creating key: [UInt8]) -> String? {
-    if !hasFieldTTLs, KeyCommands.setsFieldTTLs(commands) { return TargetCluster.needsFieldTTLs }
     let tooLarge = "is too large for the cluster's --max-value of \(valueBytesMax.grouped) bytes"
     guard commands.allSatisfy({ $0.count <= Self.argumentsMax }) else {
       return "has a stream entry with too many fields"
