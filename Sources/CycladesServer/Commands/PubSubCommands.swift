@@ -20,6 +20,7 @@ extension ServerCommands {
     _ kind: Subscriptions.Kind, _ client: ClientConnection, _ arguments: borrowing Arguments,
     _ reply: inout Reply
   ) {
+    client.order.messagePath = .direct
     reply.appendInteger(Int64(client.node.pubSub.publish(PublishedMessage(kind, arguments))))
   }
 
@@ -40,9 +41,11 @@ extension ServerCommands {
   private static func publishInOrder(
     _ kind: Subscriptions.Kind, _ client: ClientConnection, _ arguments: borrowing Arguments
   ) -> Bool? {
-    if client.node.pubSub.pausesForBacklog(client) { return false }
+    let pubSub = client.node.pubSub
+    if pubSub.pausesForOrder(client) || pubSub.pausesForBacklog(client) { return false }
     if client.pendingCount == 0 { return nil }
-    let (pubSub, message) = (client.node.pubSub, PublishedMessage(kind, arguments))
+    let message = PublishedMessage(kind, arguments)
+    client.order.messagePath = .direct
     client.runInOrder(byteCount: message.byteCount) {
       $0.appendInteger(Int64(pubSub.publish(message)))
     }

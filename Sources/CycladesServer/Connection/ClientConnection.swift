@@ -391,6 +391,8 @@ final class ClientConnection {
       guard replies.isEmpty else { return }
     case .lookup:
       guard isLookupDone else { return }
+    case .messages:
+      guard order.messagePath == .idle else { return }
     case .invalidations:
       if awaitsInvalidations { return }
     case .barrier:
@@ -486,6 +488,7 @@ final class ClientConnection {
 
   /// Accounts for a command that its shard has deferred, and that the sequencer takes over.
   func resequence(_ id: RequestID) {
+    if case .shard = order.messagePath { order.messagePath = .anyShard }
     func move(_ pending: inout PendingCommand) {
       order.ended(pending)
       pending.destination = .severalShards

@@ -37,6 +37,8 @@ struct ProgramOrder {
     var lastCompleted: UInt64 = 0
   }
 
+  /// The path of the connection's latest published messages.
+  var messagePath = MessagePath.idle
   private var groups: [Group] = []
   /// The commands that are in flight to groups, and those that the sequencer has.
   private(set) var (directCount, sequencedCount) = (0, 0)

@@ -12,6 +12,8 @@ enum ReadPause {
   case pendingReplies
   /// The next command waits for other nodes: for a script or function, or to take published messages.
   case lookup
+  /// The next command publishes, and the connection's earlier messages are under way on another path.
+  case messages
   /// Invalidations must precede the next replies.
   case invalidations
   /// CLIENT PAUSE or a write hold.

@@ -43,6 +43,13 @@ public struct TransactionBuilder {
     commands.append(packed)
   }
 
+  /// Adds packed commands between the others, by the positions that they then have.
+  package mutating func insert(_ inserted: [Int: [UInt8]]) {
+    var others = commands.makeIterator()
+    commands = (0..<commands.count + inserted.count).compactMap { inserted[$0] ?? others.next() }
+    byteCount += inserted.values.reduce(0) { $0 + $1.count }
+  }
+
   /// The transaction as a packed command, to be submitted as a write.
   public func finish(_ version: RESPVersion) -> [UInt8] {
     let count = Array(String(watched.count / 2).utf8)

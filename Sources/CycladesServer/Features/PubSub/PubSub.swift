@@ -9,6 +9,8 @@ import CycladesTransport
 /// may subscribe and publish at any node.
 final class PubSub: IterationFeature {
   let journal = SubscriptionJournal()
+  /// `nil` if the subscriptions are local.
+  private(set) var order: MessageOrder?
 
   private let clients: Clients
   private let cluster: ClusterView
@@ -39,6 +41,8 @@ final class PubSub: IterationFeature {
     self.init(clients, siblings: siblings)
     leases = SubscriberLeases(cluster, queries: queries, table: self)
     barrier.grantor = leases
+    order = MessageOrder(cluster, queries: queries, siblings: siblings)
+    order?.flush = { [weak self] in self?.flushScriptMessages() }
   }
 
   private init(_ clients: Clients, siblings: Siblings<PubSub>?) {
@@ -208,11 +212,28 @@ final class PubSub: IterationFeature {
   func broadcast(_ message: PublishedMessage) -> Int {
     let now = cluster.reactor.clock
     leases?.notePublished(byteCount: message.byteCount, at: now)
+    order?.noteSent()
     let receivers = remote.nodes(receiving: message)
     cluster.host.stream(message.bytes.rawSpan) { [leases] in
       receivers.contains($0) || leases?.holds(for: $0, at: now) != true
     }
     return deliver(message)
+  }
+
+  /// Pauses a client's PUBLISH while it could overtake the messages of the client's scripts. Returns whether
+  /// it paused.
+  func pausesForOrder(_ client: ClientConnection) -> Bool {
+    order?.pauses(client, publishingOn: .direct) ?? false
+  }
+
+  /// The same for a script that publishes.
+  func pausesForOrder(_ client: ClientConnection, scriptTo destination: Destination) -> Bool {
+    order.map { $0.pauses(client, publishingOn: $0.path(ofScriptTo: destination)) } ?? false
+  }
+
+  /// Records that a script that publishes is being submitted.
+  func noteScript(of client: ClientConnection, to destination: Destination) {
+    if let order { client.order.messagePath = order.path(ofScriptTo: destination) }
   }
 
   /// Backpressure: pauses a client's PUBLISH while earlier messages wait for a slow link. Returns whether

@@ -34,6 +34,8 @@ final class ClusterQueries: Feature {
     case changes
     /// See ``SubscriberLeases``.
     case subscriberLease
+    /// Has an empty answer, once a reactor's published messages have arrived; see ``MessageOrder``.
+    case delivery
   }
 
   /// The answer of one reactor.
@@ -41,6 +43,8 @@ final class ClusterQueries: Feature {
     var node: NodeID
     var reactor: Int
     var records: [[UInt8]]
+    /// How many reactors its node has.
+    var reactorCount = 1
   }
 
   /// How long a query waits for its answers.
@@ -121,9 +125,11 @@ final class ClusterQueries: Feature {
   }
 
   /// Asks all reactors of some other nodes. Calls `done` in a later iteration.
+  ///
+  /// - Parameter isStreamed: whether the query follows the streamed notices, instead of the others.
   func ask(
     _ peers: [NodeID], _ topic: Topic, _ question: [UInt8], timeout: Timeout = Timeout(),
-    _ done: @escaping ([Answer]) -> Void
+    isStreamed: Bool = false, _ done: @escaping ([Answer]) -> Void
   ) {
     lastNumber &+= 1
     let number = lastNumber
@@ -135,6 +141,7 @@ final class ClusterQueries: Feature {
     var notice = Self.notice(.query, reactor: UInt8(cluster.share.index), number: number)
     notice.append(topic.rawValue)
     notice.append(contentsOf: question)
+    if isStreamed { return host?.stream(notice.bytes.rawSpan, to: peers.contains) ?? () }
     for peer in peers { cluster.host.notify(notice.bytes.rawSpan, to: peer) }
   }
 
@@ -167,7 +174,9 @@ final class ClusterQueries: Feature {
 
   private func answer(_ topic: Topic?, _ question: [UInt8]) -> Answer {
     let records = topic.flatMap { responders[$0] }?(question)
-    return Answer(node: cluster.id, reactor: cluster.share.index, records: records ?? [])
+    return Answer(
+      node: cluster.id, reactor: cluster.share.index, records: records ?? [],
+      reactorCount: cluster.share.count)
   }
 
   private static func notice(_ form: Form, reactor: UInt8, number: UInt64) -> Reply {
@@ -214,15 +223,16 @@ final class ClusterQueries: Feature {
       _ = SizedItems.forEach(rest.extracting(1..<rest.byteCount)) {
         answer.records.append([UInt8](copying: $0))
       }
-      collect(answer, reactorCount: Int(rest.byte(at: 0)), for: number)
+      answer.reactorCount = Int(rest.byte(at: 0))
+      collect(answer, for: number)
     case .answer, nil: break
     }
   }
 
-  private func collect(_ answer: Answer, reactorCount: Int, for number: UInt64) {
+  private func collect(_ answer: Answer, for number: UInt64) {
     guard var query = queries[number], let count = query.waitingFor[answer.node] else { return }
     query.answers.append(answer)
-    query.waitingFor[answer.node] = count + 1 < reactorCount ? count + 1 : nil
+    query.waitingFor[answer.node] = count + 1 < answer.reactorCount ? count + 1 : nil
     guard query.waitingFor.isEmpty else { return queries[number] = query }
     queries[number] = nil
     cluster.reactor.cancel(query.timer)

@@ -17,7 +17,7 @@ final class ScriptSource {
 }
 
 /// The commands that a script may call, among those that need preparation. They are guessed from
-/// its words; a wrong guess costs only time.
+/// its words.
 struct ScriptNeeds: OptionSet {
   let rawValue: UInt8
 

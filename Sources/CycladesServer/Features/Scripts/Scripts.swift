@@ -123,6 +123,7 @@ final class Scripts {
       destination = .severalShards
     }
     let needs = source.needs.union(ScriptNeeds(arguments: arguments))
+    if pausesForMessages(client, needs, to: destination) { return false }
     // Only the log orders a read after the shard's other calls of TIME, and after the counts.
     let isRead = command.isReadOnly && needs.isDisjoint(with: [.clock, .subscribers])
     let kind: ProgramOrder.Kind = isRead ? .read : .write
@@ -158,6 +159,12 @@ final class Scripts {
     } != nil
   }
 
+  private func pausesForMessages(
+    _ client: ClientConnection, _ needs: ScriptNeeds, to destination: Destination
+  ) -> Bool {
+    needs.contains(.publishing) && client.node.pubSub.pausesForOrder(client, scriptTo: destination)
+  }
+
   /// A script that shares a transaction may use nothing but its declared keys.
   private func mayPipeline(_ needs: ScriptNeeds, of client: ClientConnection) -> Bool {
     client.pipelinesScripts && needs.isDisjoint(with: [.publishing, .subscribers])
@@ -185,6 +192,7 @@ final class Scripts {
         ?? router.submit(kind, to: destination, for: client, packed)
     }
     guard !calls.isEmpty, sendsContext else { return send(packed) }
+    if pausesForMessages(client, calls.needs, to: destination) { return nil }
     if window.pauses(client, byteCount: calls.sourceBytes, to: destination) { return nil }
     let sequence = send {
       var context = context(for: client, kind, calls.needs, to: destination)
@@ -209,6 +217,7 @@ final class Scripts {
         subscribers.send(before: UInt32(shard))
       }
     }
+    if needs.contains(.publishing) { client.node.pubSub.noteScript(of: client, to: destination) }
     var context = ScriptContext()
     context.sentAt =
       cluster.reactor.isSimulated

@@ -43,6 +43,11 @@ final class ClientTransaction {
   /// The keys that its commands read, for CLIENT TRACKING.
   private(set) var reads: [[UInt8]] = []
   private var otherBytes = 0
+  /// The positions of PUBLISH and SPUBLISH among the steps that the server runs.
+  private var messageSteps: [Int] = []
+
+  private static let eval = Command.all.first { $0.name == "eval" }!
+  private static let callScript = ["return redis.call(unpack(ARGV))", "0"].map { Array($0.utf8) }
 
   /// The overhead of a key or a server command, in bytes.
   static let itemBytes = 32
@@ -63,6 +68,7 @@ final class ClientTransaction {
     if isAborted { return }
     isAborted = true
     (steps, builder, reads, otherBytes) = ([], TransactionBuilder(), [], 0)
+    messageSteps = []
   }
 
   func watch(_ key: [UInt8], in slot: KeySlot, version: Int64) {
@@ -90,10 +96,35 @@ final class ClientTransaction {
     reads.append([UInt8](copying: key))
   }
 
-  func queue(server request: RawSpan) {
+  func queue(server command: Command, _ request: RawSpan) {
     if isAborted { return }
     otherBytes += request.byteCount + Self.itemBytes
+    if command.name.hasSuffix("publish") { messageSteps.append(steps.count) }
     steps.append(.server([UInt8](copying: request)))
+  }
+
+  /// Whether the server publishes for it.
+  var hasMessages: Bool { !messageSteps.isEmpty }
+
+  /// Turns each PUBLISH into a script. The server would run it after the shard's reply, and so after
+  /// the messages of the transaction's later scripts.
+  func moveMessagesToShard(_ parser: RequestParser, _ version: RESPVersion) {
+    let moved = Set(exchange(&messageSteps, with: []))
+    var position = 0
+    var inserted: [Int: [UInt8]] = [:]
+    for index in steps.indices {
+      if case .server(let request) = steps[index] {
+        guard moved.contains(index), case .request = parser.parse(request.rawSpan) else { continue }
+        let arguments = parser.arguments(of: request.rawSpan)
+        var words = Self.callScript
+        for word in 0..<arguments.count { words.append([UInt8](copying: arguments[word])) }
+        inserted[position] = PackedCommand.pack(Self.eval, words, version)
+        otherBytes -= request.count + Self.itemBytes
+        steps[index] = .shard
+      }
+      position += 1
+    }
+    builder.insert(inserted)
   }
 }
 

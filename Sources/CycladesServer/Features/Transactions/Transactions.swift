@@ -33,6 +33,7 @@ final class Transactions: Feature {
   private let scripts: Scripts
   private let tracking: Tracking
   private let runner: any ServerCommandRunner
+  private lazy var parser = cluster.configuration.makeParser()
   private var transactions = ConnectionTable<ClientTransaction>()
 
   init(
@@ -162,7 +163,7 @@ final class Transactions: Feature {
     }
     if command.scope == .server {
       guard admitsServerCommand(command, arguments, for: client) else { return true }
-      update(client) { $0.queue(server: request) }
+      update(client) { $0.queue(server: command, request) }
     } else {
       guard isInShard(command, arguments, for: client) else { return true }
       update(client) {
@@ -371,6 +372,10 @@ final class Transactions: Feature {
       return true
     }
     if client.pausesForDeferredCommands() { return false }
+    if transaction.hasMessages, transaction.scripts.needs.contains(.publishing) {
+      update(client) { $0.moveMessagesToShard(parser, version) }
+    }
+    if transaction.hasMessages, client.node.pubSub.pausesForOrder(client) { return false }
     let pending = PendingTransaction(steps: transaction.steps)
     guard let destination = destination(of: transaction) else {
       discard(for: client)
