@@ -4,10 +4,11 @@ import Testing
 
 @Suite("The time of a restore")
 struct RestoreTimeTests {
-  @Test(arguments: [
-    ("1970-01-02T00:00:00Z", 86_400_000), ("1970-01-01T23:59:59.25Z", 86_399_250),
-    ("1970-01-02T02:30:00+02:30", 86_400_000), ("1970-01-01T22:00:00-02:00", 86_400_000),
-  ])
+  @Test(
+    arguments: [
+      ("1970-01-02T00:00:00Z", 86_400_000), ("1970-01-01T23:59:59.25Z", 86_399_250),
+      ("1970-01-02T02:30:00+02:30", 86_400_000), ("1970-01-01T22:00:00-02:00", 86_400_000),
+    ] as [(String, UInt64)])
   func accepted(text: String, milliseconds: UInt64) throws {
     #expect(try RestoreCommand.milliseconds(text) == milliseconds)
   }

@@ -72,7 +72,7 @@ extension ServerTests {
       arguments: [
         "-TRYAGAIN", "-MOVED 7", "-CLUSTERDOWN", "-UNKNOWNOUTCOME", "-NOSESSION", "-OOM",
       ],
-      [(count: 40, size: 1), (700, 1), (200, 2000), (4, 70_000)])
+      [(40, 1), (700, 1), (200, 2000), (4, 70_000)] as [(count: Int, size: Int)])
     func orderedWrites(refusal: String, pipeline: (count: Int, size: Int)) async throws {
       let (attempts, applied) = (Counter(), Numbers())
       try await withClient { words, port in
@@ -108,8 +108,8 @@ extension ServerTests {
       } _: { client in
         let names = names.split(separator: " ").map(String.init)
         let times = try await client.sendAll(names.map { StoreCommand($0, "k") })
-          .map { try #require($0.get().integer) }
-        #expect(times == times.sorted())
+          .map { try $0.get().integer ?? 0 }
+        #expect(times == times.sorted() && times[0] > 0)
         #expect(writes.all.count == names.count { $0 == "SET" })
       }
     }
