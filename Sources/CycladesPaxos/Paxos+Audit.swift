@@ -33,8 +33,7 @@ struct Audit {
   /// The replica once lost its state, perhaps for a fault that recurs when it replays the log.
   var wasRebuilt = false
 
-  /// Set in the token of a pre-vote whose sender doubts its state. Release 0.1.0 only echoes the
-  /// token.
+  /// Set in the token of a pre-vote whose sender doubts its state.
   static let doubtFlag: UInt64 = 1 << 63
 }
 

@@ -54,14 +54,7 @@ extension Paxos {
     let margin = leader == nil ? 0 : timing.heartbeat
     election.deadline =
       now + timeout + margin + UInt64(rank(after: leader)) * timing.rankDelay + jitter
-      + suspectDelay
     election.preVoteToken = 0
-  }
-
-  /// Lets other nodes go first while the state is suspect, because a peer on release 0.1.0
-  /// ignores `Audit.doubtFlag` and would grant this node's pre-vote.
-  private var suspectDelay: UInt64 {
-    isStateSuspect ? configuration.timing.electionTimeout : 0
   }
 
   /// How long a ballot may take to make progress: an election timeout, doubled for each consecutive
@@ -86,7 +79,6 @@ extension Paxos {
     election.preVoteToken = 0
     election.deadline =
       grantedLeaseEnd + timing.heartbeat / 5 + UInt64(rank(after: node)) * timing.rankDelay
-      + suspectDelay
   }
 
   /// Whether a leader was heard from within the election timeout, and so is presumed alive.

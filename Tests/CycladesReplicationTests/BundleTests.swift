@@ -138,37 +138,13 @@ struct BundleTests {
     try trio.stop()
   }
 
-  @Test("a peer gets bundles only while it announces them, through a rollback and an upgrade")
-  func mixedPeers() throws {
-    let trio = try Trio(
-      World.Options(seed: 1, hosts: 3), groups: [[1, 2, 3], [2, 3, 1], [3, 1, 2]])
-    for (round, isCurrent) in zip(1..., [false, true]) {
-      trio.configurations[1].usesBundles = isCurrent
-      try trio.crash(1, isSilent: false)
-      try trio.run(for: .seconds(3))
-      let output = try #require(trio.hosts[0].output(to: 2))
-      for index in 0..<18 {
-        trio.submit(isWrite: index < 9, at: index % 3, group: UInt32(index / 3 % 3))
-      }
-      try trio.run(for: .milliseconds(300))
-      #expect(trio.times.count == 18 * round)
-      for index in 0..<9 {
-        #expect(trio.count(UInt32(index / 3), at: index % 3) == UInt64(3 * round))
-      }
-      #expect(trio.hosts[0].output(to: 2) === output, "the connection was not closed")
-      #expect(output.usesBundles == isCurrent)
-      #expect(trio.hosts[0].output(to: 3)?.usesBundles == true)
-    }
-    try trio.stop()
-  }
-
   private final class Sibling: SiblingHosts {
     var frames: [[UInt8]] = []
 
     func pass(_ frame: Bytes, from peer: NodeID, incarnation: UInt64, to host: Int) {
       frames.append(frame.span.array)
     }
-    func introduce(_ hello: Bytes) {}
+    func introduce(_ hello: PeerHello) {}
     func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int) { (0, 0) }
   }
 

@@ -58,8 +58,9 @@ struct ClusterFoundingTests {
       sender.founding.linkOpened(to: receiver.process.node)
     }
     for (sender, receiver) in directions + directions {
-      let bytes = sender.founding.takeIntroduction(for: receiver.process.node)
-      guard let introduction = Introduction(decoding: bytes.rawSpan) else { continue }
+      guard let introduction = sender.founding.takeIntroduction(for: receiver.process.node) else {
+        continue
+      }
       receiver.founding.hear(introduction, from: sender.process.node, reactor: 0, isMember: false)
     }
   }

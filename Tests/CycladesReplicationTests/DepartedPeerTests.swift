@@ -69,12 +69,12 @@ struct DepartedPeerTests {
   @Test("a folder that is full of past clients takes a new peer at once")
   func fullFolder() throws {
     let trio = try Trio(World.Options(seed: 1, hosts: 4))
-    for id in 2000..<UInt32(2000 + ReplicaHost.peersMax - 2) {
+    for id in 2000..<UInt32(2000 + PeerDirectory.peersMax - 2) {
       trio.hosts[0].storage.remember(NodeID(id), incarnation: 7) {}
     }
     try trio.run(for: .milliseconds(100))
     try trio.crash(0, isSilent: false)
-    try #require(trio.hosts[0].folder.identity.peers.count == ReplicaHost.peersMax)
+    try #require(trio.hosts[0].folder.identity.peers.count == PeerDirectory.peersMax)
     let node = try visitor(1004, of: trio)
     try trio.run(for: .seconds(1))
     #expect(trio.hosts[0].logStatus.peersRefused == 0)

@@ -105,15 +105,6 @@ import Testing
     #expect(try world.canWrite(at: 2))
   }
 
-  @Test func aLeaderOfTheFirstReleaseIsNamed() throws {
-    let world = try ReplicaWorld()
-    let (leader, follower) = (world.leader!, world.follower)
-    world[leader].announcement = []
-    world[leader].resendHello(to: follower)
-    try world.run(for: .milliseconds(10))
-    expect(try world.change(.remove, 3, at: follower), .notDone, "node \(leader) leads", "upgrade")
-  }
-
   @Test func truncatedMessagesAreIgnored() {
     let change = MemberChange(action: .add, node: 4, address: "a:1")
     let messages: [ReplicaMessage] = [

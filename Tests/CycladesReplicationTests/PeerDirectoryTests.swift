@@ -15,7 +15,8 @@ struct PeerDirectoryTests {
     let node: NodeID
     let cluster: UInt64 = 7
     let silenceMax = Duration.seconds(1)
-    let usesBundles = true
+    let share = HostShare()
+    let newestHelloFormat = HelloFormat.tagged
     let decisions: UInt64 = 0
     private(set) var directory: PeerDirectory!
     private(set) var endedPeers: [NodeID] = []
@@ -55,16 +56,17 @@ struct PeerDirectoryTests {
       }
     }
 
-    func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {
-      var header = WireHeader(kind: .hello, cluster: cluster, group: 0, sender: node)
-      reactor.send(connection, &header, RawSpan())
+    func hello(refusing refusal: PeerRefusal?) -> PeerHello {
+      PeerHello(sender: node, bootID: BootID(incarnation: 1, generation: 1, number: 1))
     }
 
-    func acceptHello(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal> {
-      let sender = WireHeader(trusting: frame.span).sender
-      let peer = PeerIdentity(node: sender, incarnation: 1, bootNumber: 1)
-      directory.noteHello(of: peer, Compatibility(encoded: 0), now: now)
-      return .success(peer)
+    func decodeHello(_ frame: RawSpan) -> Result<PeerHello, PeerRefusal> {
+      .success(try! PeerHello(decoding: frame, cluster: cluster))
+    }
+
+    func accept(_ hello: PeerHello) -> Result<PeerIdentity, PeerRefusal> {
+      directory.noteHello(of: PeerIdentity(hello), announcing: [], now: now)
+      return .success(PeerIdentity(hello))
     }
 
     func received(_ frame: RawSpan, from peer: NodeID, retained: () -> Bytes) -> Bool {
@@ -72,9 +74,7 @@ struct PeerDirectoryTests {
       return true
     }
 
-    func sendProbe(on connection: ConnectionID) { sendHello(connection, refusing: nil) }
-    func acceptWatchdog(_ frame: Bytes) -> PeerIdentity? { nil }
-    func isMismatch(_ hello: Bytes) -> Bool { false }
+    func sendProbe(on connection: ConnectionID) { sendHello(on: connection, .tagged) }
     func opened(_ peer: NodeID) {}
     func lost(_ peer: NodeID) {}
     func ended(_ peer: NodeID) { endedPeers.append(peer) }

@@ -6,13 +6,13 @@ import CycladesPaxos
 /// copies of one folder make conflicting ones. Neither can detect that itself. So each run has a
 /// random number, and its hello carries that number and the folder's generation at the start: how
 /// often the superblock had been written. Peers remember the last boot ID and the highest
-/// generation, and refuse a copy; see `ReplicaHost+BootIDs.swift`.
+/// generation, and refuse a copy; see `BootIDs`.
 package struct BootID: Sendable, Equatable {
   /// The incarnation of the folder.
   package var incarnation: UInt64
   /// The folder's generation at the start; in a peer's `BootRecord`, the highest one heard.
   var generation: UInt64
-  /// Random and not 0. A build before the first release sends 0.
+  /// Random and not 0.
   var number: UInt32
 
   /// The advice in every message about a node that is refused as a copy.

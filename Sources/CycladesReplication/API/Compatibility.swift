@@ -15,6 +15,11 @@ package enum Architecture: UInt8, Sendable, CustomStringConvertible {
     #endif
   }
 
+  /// The architecture with a number in a hello; `nil` for 0.
+  static func decode(_ code: UInt8) -> Architecture? {
+    code == 0 ? nil : Architecture(rawValue: code) ?? .other
+  }
+
   /// The name that `uname -m` prints.
   package var description: String {
     switch self {
@@ -34,20 +39,4 @@ package struct Compatibility: Sendable, Equatable {
   package var requiredVersion: UInt32 = 1
   /// `nil` where the state machines do not depend on it.
   var architecture: Architecture?
-
-  private static let versionMask: UInt32 = 0xfff
-
-  /// The form in the handshake: 12 bits for each version, 8 for the architecture.
-  var encoded: UInt32 {
-    supportedVersion | requiredVersion << 12 | UInt32(architecture?.rawValue ?? 0) << 24
-  }
-}
-
-extension Compatibility {
-  /// Decodes the handshake field. The first release sends 0, which means version 1.
-  init(encoded: UInt32) {
-    supportedVersion = max(1, encoded & Self.versionMask)
-    requiredVersion = max(1, encoded >> 12 & Self.versionMask)
-    architecture = encoded >> 24 == 0 ? nil : Architecture(rawValue: UInt8(encoded >> 24)) ?? .other
-  }
 }

@@ -32,7 +32,7 @@ enum Founders {
   }
 }
 
-/// What a `Replica` says in its hellos. Release 0.1.0 says nothing.
+/// What a `Replica` says in its hellos.
 ///
 /// ```
 ///   u32 magic  u8 version  u8 has seen a leader  u8 count  count x u32 founder

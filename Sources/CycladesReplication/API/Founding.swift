@@ -10,6 +10,8 @@ package struct Founding: Sendable {
   package var isEstablished: Bool
   /// `nil` unless it is a node of an app.
   package var replica: ReplicaAnnouncement?
+  /// What its data folder began with.
+  var source = FoundingSource.initialState
   /// Whether its cluster may have acknowledged something.
   var isRunning = false
   /// The data folder with which it has met the asking node: 0 for none, `nil` if it does not tell.

@@ -6,7 +6,7 @@ import CycladesPaxos
 package struct FoundingSource: Equatable, Sendable {
   let rawValue: UInt64
 
-  /// The app's initial state. Releases up to 0.3.0 know nothing else.
+  /// The app's initial state.
   static let initialState = FoundingSource(rawValue: 0)
   /// Nothing: the node gets its state from its peers.
   package static let peers = FoundingSource(rawValue: 1)
@@ -22,27 +22,6 @@ package struct FoundingSource: Equatable, Sendable {
 
   private var name: String {
     self == .initialState ? "no backup" : "backup \(String(rawValue, radix: 16))"
-  }
-}
-
-// In a hello it precedes the `AppAnnouncement`, as a 64-bit value and a marker.
-extension FoundingSource {
-  /// "APPS".
-  private static let marker: UInt32 = 0x5350_5041
-
-  var announcement: [UInt8] {
-    if self == .initialState { return [] }
-    var output = Reply()
-    output.append(littleEndian: rawValue)
-    output.append(littleEndian: Self.marker)
-    return output.bytes
-  }
-
-  init(endOf announcement: ArraySlice<UInt8>) {
-    let bytes = Array(announcement.suffix(12))
-    var input = ByteReader(bytes.rawSpan)
-    let value = input.read(UInt64.self) ?? 0
-    rawValue = input.read(UInt32.self) == Self.marker ? value : 0
   }
 }
 

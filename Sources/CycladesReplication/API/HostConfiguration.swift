@@ -125,8 +125,10 @@ public struct HostConfiguration: Sendable {
     initialState == 0 || other == 0 || initialState == other
   }
 
-  /// The highest cluster version that the machines support; see `ReplicaHost+Versions.swift`.
+  /// The highest cluster version that the machines support; see `PeerVersions`.
   package var supportedVersion = AppSettings.runsVersion
+  /// The `supportedVersion` of release 0.5.0. Peers with a lower one are refused.
+  package var oldestPeerVersion: UInt32 = 8
   /// Set if the machines' results depend on the architecture. Peers and folders of another one are
   /// then refused.
   package var architecture: Architecture?
@@ -145,8 +147,8 @@ public struct HostConfiguration: Sendable {
   /// Replaces `foundingSource`, while a backup is restored.
   package var givenSource: FoundingSource?
   package var plantedBug: HostBug?
-  /// Tests turn it off for a node that speaks like release 0.3.0, without bundles and pongs.
-  package var usesBundles = true
+  /// Tests set `legacy` for a node that speaks like release 0.5.0.
+  var newestHelloFormat = HelloFormat.tagged
   /// Whether this is the host of a `Replica`, whose errors name the fields of its configuration.
   var isOfReplica = false
 

@@ -1,4 +1,3 @@
-import CycladesPaxos
 package import CycladesTransport
 
 /// The subset of a node's groups that one host owns, when the node runs several reactors.
@@ -25,12 +24,6 @@ package struct HostShare: Sendable, Hashable {
 
   /// Whether this host owns a group.
   package func has(_ group: UInt32) -> Bool { owner(of: group) == index }
-
-  /// Whether a hello comes from a host of the peer that does not own this host's groups, so that it
-  /// would have to pass on every frame of the connection.
-  func isMismatch(_ hello: WireHeader) -> Bool {
-    hello.count > 1 && Int(hello.flags) != index % Int(hello.count)
-  }
 
   /// How the hosts listen on the ports that they share.
   package var sharing: PortSharing { count == 1 ? .none : index == 0 ? .first : .joined }

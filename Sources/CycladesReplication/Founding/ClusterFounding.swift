@@ -111,10 +111,8 @@ final class ClusterFounding {
 
   func forget(_ peer: NodeID) { identity.forget(peer) }
 
-  /// The body of the next heartbeat to a peer. The caller must send it.
-  func takeIntroduction(for peer: NodeID) -> [UInt8] {
-    identity.takeIntroduction(for: peer)?.encoded ?? []
-  }
+  /// The introduction, unless the peer's link has carried it. The caller must send it.
+  func takeIntroduction(for peer: NodeID) -> Introduction? { identity.takeIntroduction(for: peer) }
 
   /// Handles the introduction from one of a peer's reactors.
   ///

@@ -115,7 +115,7 @@ package struct FoundingCheck: Sendable {
       incarnation, founders: Set(host.groups.flatMap(\.members)), running: same)
     if hasLostFolder { logger.notice("the cluster already exists; waiting to receive its state") }
     for (peer, other) in same.sorted(by: { $0.key < $1.key }) where !hasLostFolder {
-      let source = FoundingSource(announcement: other.replica?.suffix ?? [])
+      let source = other.source
       if let reason = host.foundingSource.conflict(of: host.node, with: source, of: peer) {
         return .failure(ReplicationError(.badConfiguration, reason))
       }

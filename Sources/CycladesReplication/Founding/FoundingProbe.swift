@@ -165,43 +165,30 @@ extension Reactor {
   func sendProbe(
     on connection: ConnectionID, _ configuration: HostConfiguration, warnsOfData: Bool = false
   ) {
-    let body = HelloBody.encode(configuration.peerListen, [])
-    var header = WireHeader(
-      kind: .hello, cluster: configuration.clusterHash,
-      group: warnsOfData ? ProbeAnswer.running.rawValue : 0, sender: configuration.node,
-      bodyByteCount: body.count)
-    send(connection, &header, body.rawSpan)
+    let probe = PeerHello(
+      format: configuration.newestHelloFormat, purpose: .probe, sender: configuration.node,
+      address: "\(configuration.peerListen)", hasEntries: warnsOfData)
+    send(probe, on: connection, cluster: configuration.clusterHash)
   }
-}
-
-/// The `group` of a probe that warns of data, and of a hello that answers a probe. The answer's `slot`
-/// has the data folder that its sender has recorded for the asking node. Release 0.3.0 sends an ordinary
-/// hello.
-enum ProbeAnswer: UInt32 {
-  case blank = 0x100
-  case running = 0x101
 }
 
 extension Founding {
   /// The sender of a hello and what it tells; `nil` for any other frame.
   static func decode(_ frame: Bytes, cluster: UInt64) -> (NodeID, Founding)? {
-    guard let hello = try? WireHeader(verifying: frame.span, cluster: cluster),
-      hello.kind == .hello, let body = HelloBody.decode(frame)
-    else { return nil }
-    return (hello.sender, Founding(hello: hello, announcement: body.announcement))
+    guard let hello = try? PeerHello(decoding: frame.span, cluster: cluster) else { return nil }
+    return (hello.sender, Founding(hello))
   }
 
-  init(hello: WireHeader, announcement: [UInt8]) {
+  init(_ hello: PeerHello) {
     self.init(
-      initialState: hello.chain, placement: hello.extra, isEstablished: hello.commit > Origin.none)
-    replica = ReplicaAnnouncement(decoding: announcement)
+      initialState: hello.initialState, placement: hello.placement,
+      isEstablished: hello.origin != nil)
+    replica = ReplicaAnnouncement(decoding: hello.announcement)
+    source = hello.source
+    recordedFolder = hello.recordedFolder
     // A peer that has no entries yet may still have the version that a leader has required.
     isRunning =
-      isEstablished || replica?.hasSeenLeader == true
-      || Compatibility(encoded: hello.configuration).requiredVersion > 1
-    if let answer = ProbeAnswer(rawValue: hello.group) {
-      recordedFolder = hello.slot
-      if answer == .running { isRunning = true }
-    }
+      isEstablished || hello.hasEntries || replica?.hasSeenLeader == true
+      || hello.compatibility.requiredVersion > 1
   }
 }

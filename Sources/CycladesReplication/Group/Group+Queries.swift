@@ -11,8 +11,6 @@ struct Queries {
     var origin: NodeID
     var id: UInt64
     var body: ByteSlice
-    /// Whether the origin resends the queries that a partial reply leaves out.
-    var acceptsPartialReply = true
   }
 
   /// Queries of this loop iteration that need the leader.
@@ -180,7 +178,8 @@ extension Group {
       reply.removeAll()
       warming?.warm(query.body.span)
       _ = SizedItems.forEach(query.body.span) { item in
-        if query.acceptsPartialReply, reply.byteCount > Self.replyBytesTarget { return }
+        // The origin resends the queries that a partial reply leaves out.
+        if reply.byteCount > Self.replyBytesTarget { return }
         Applier.sized(&reply) { machine.read(item, context, reply: &$0) }
       }
       host.complete(.readReplies(id: query.id, reply.bytes), to: query.origin, group: index)

@@ -9,7 +9,6 @@ struct HostCounters {
   var copiedBytes: UInt64 = 0
   /// Entries decided in groups while this node led them.
   var decisions: UInt64 = 0
-  var peersRefused: UInt64 = 0
   /// Entries applied to this node's replicas.
   var applied: UInt64 = 0
   /// Commands submitted here that were not done, or whose outcome is unknown.

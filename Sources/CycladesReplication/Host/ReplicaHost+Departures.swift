@@ -7,13 +7,12 @@ import Logging
 // and one that returns dials this node and is met as new.
 
 extension ReplicaHost {
-  /// Unknown peers are refused once this many are known.
-  static let peersMax = 1024
-
   /// Whether a peer may be accepted. At the limit, those that are gone are forgotten at once, and a
   /// peer that this node expects is accepted anyway.
   func makeRoom(for peer: NodeID) -> Bool {
-    var hasRoom: Bool { max(peerDirectory.count, folder.identity.peers.count) < Self.peersMax }
+    var hasRoom: Bool {
+      max(peerDirectory.count, folder.identity.peers.count) < PeerDirectory.peersMax
+    }
     if hasRoom || folder.identity.peers[peer] != nil { return true }
     forget(departedPeers)
     return hasRoom || peerDirectory.link(to: peer) != nil || memberNodes.contains(peer)
@@ -45,6 +44,7 @@ extension ReplicaHost {
     storage.forget(peers)
     for peer in peers {
       stalls.forget(peer)
+      handshake.forget(peer)
       founding.forget(peer)
     }
   }

@@ -27,9 +27,10 @@ extension ReplicaHost: FoundingHost {
   func received(_ other: Introduction, from peer: NodeID, reactor: UInt64) {
     peerDirectory[addressesOf: peer].advertisedName = other.hostName.isEmpty ? nil : other.hostName
     // The nodes of one origin have all met.
-    if origin != nil, peerDirectory.origin(of: peer) == origin { return }
+    if handshake.origin.isShared(with: peer) { return }
     if configuration.plantedBug == .mixesIdentities { return }
-    let isMember = isMember(peer, withFolder: peerDirectory.incarnation(of: peer))
+    let isMember = handshake.incarnations.isMember(
+      peer, withFolder: peerDirectory.incarnation(of: peer))
     founding.hear(other, from: peer, reactor: reactor, isMember: isMember)
   }
 }

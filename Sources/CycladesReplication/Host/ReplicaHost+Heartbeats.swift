@@ -3,7 +3,7 @@ import CycladesTransport
 import Logging
 
 // Node heartbeats (`pulse` on the wire). They feed the failure detector that all quiet groups
-// share, and carry the sender's wall clock, folder generation, disk health and `Introduction`.
+// share, and carry the sender's wall clock, folder generation and disk health.
 //
 // In a large cluster, only nodes that share a group exchange fast ones.
 
@@ -59,24 +59,33 @@ extension ReplicaHost {
 
   func sendHeartbeat(to peer: NodeID, isSlow: Bool = false) {
     peerDirectory.heartbeats.noteSent(to: peer, isSlow: isSlow)
-    guard let output = output(to: peer) else { return }
-    let body = founding.takeIntroduction(for: peer)
+    guard let link = peerDirectory.link(to: peer), let output = link.output else { return }
+    var body: [UInt8] = []
+    if let introduction = founding.takeIntroduction(for: peer) {
+      switch link.helloFormat {
+      case .tagged: resendHello(to: peer, introduction: introduction)
+      case .legacy: body = introduction.encoded
+      }
+    }
     var heartbeat = header(.pulse, group: 0, bodyByteCount: body.count)
-    heartbeat.flags = Frames.acceptsWatchdog | (isSlow ? Frames.isSlowHeartbeat : 0)
-    if usesBundles { heartbeat.flags |= Frames.answersPings }
+    heartbeat.flags = Frames.acceptsWatchdog | Frames.answersPings
+    if isSlow { heartbeat.flags |= Frames.isSlowHeartbeat }
     heartbeat.flags |= diskFault?.rawValue ?? 0
     heartbeat.extra = UInt64(configuration.share.index)
     heartbeat.count = UInt32(configuration.share.count)
-    heartbeat.token = folderGeneration
+    heartbeat.token = handshake.bootIDs.folderGeneration
     heartbeat.time = reactor.wallClockMilliseconds
     output.send(&heartbeat, body.rawSpan)
   }
 
   func receivedHeartbeat(_ heartbeat: WireHeader, _ body: RawSpan, from peer: NodeID) {
+    guard heartbeat.flags & Frames.answersPings != 0 else {
+      return handshake.refuseAsOutdated(peer)
+    }
     if !body.isEmpty, let introduction = Introduction(decoding: body) {
       received(introduction, from: peer, reactor: heartbeat.extra)
     }
-    storage.note(folderGeneration: heartbeat.token, of: peer)
+    handshake.bootIDs.noteHeartbeat(from: peer, folderGeneration: heartbeat.token)
     noteSignOfLife(of: peer)
     peerDirectory.noteHeartbeat(
       heartbeat, from: peer, now: now, ignoresDelay: configuration.plantedBug == .delayIsSkew)

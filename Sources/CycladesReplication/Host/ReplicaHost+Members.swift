@@ -111,7 +111,7 @@ extension ReplicaHost {
   func membershipChanged(_ group: Int, _ membership: Membership) {
     logger.info(
       "membership change decided", metadata: ["group": "\(group)", "members": "\(membership)"])
-    noteFolders(in: membership)
+    handshake.incarnations.noteFolders(in: membership)
     delegate?.leadershipChanged(UInt32(group))
   }
 

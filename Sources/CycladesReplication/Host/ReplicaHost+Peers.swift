@@ -32,7 +32,8 @@ extension ReplicaHost {
 
 extension ReplicaHost: PeerHost {
   var decisions: UInt64 { counters.decisions }
-  var usesBundles: Bool { configuration.usesBundles }
+  var share: HostShare { configuration.share }
+  var newestHelloFormat: HelloFormat { configuration.newestHelloFormat }
 
   var silenceMax: Duration { .nanoseconds(2 * configuration.timing.electionTimeout) }
 
@@ -48,8 +49,11 @@ extension ReplicaHost: PeerHost {
     noteSignOfLife(of: peer)
     founding.linkOpened(to: peer)
     sendHeartbeat(to: peer)
-    // Origin and required version may have changed since the connection's first frame was written.
-    if origin != nil && peerDirectory.origin(of: peer) != nil || compatibility.requiredVersion > 1 {
+    // Origin and required version may have changed since the connection's first frame was written. On a
+    // tagged link, the introduction has just come in another hello.
+    if peerDirectory.link(to: peer)?.helloFormat == .legacy,
+      origin != nil || compatibility.requiredVersion > 1
+    {
       resendHello(to: peer)
     }
     announceToGroups(peer)
@@ -58,15 +62,14 @@ extension ReplicaHost: PeerHost {
   /// Tells the replicas that a peer's messages reach them now.
   func announceToGroups(_ peer: NodeID) {
     guard !founding.isWaiting, !founding.ignores(peer) else { return }
+    let sender = handshake.incarnations.sender(peer)
     for index in held {
-      guard let replica = member(index), mayCount(sender(peer), replica) else { continue }
-      replica.step(.connected(peer, incarnation: peerDirectory.incarnation(of: peer)))
+      guard let replica = member(index), sender.mayCount(in: replica) else { continue }
+      replica.step(.connected(peer, incarnation: sender.incarnation))
     }
   }
 
   func lost(_ peer: NodeID) {
-    // It may come back with an older build.
-    stalls.listeningPeers.remove(peer)
     stalls.activity.lostPeers.withLock { _ = $0.insert(peer) }
     for group in leaderHints.indices where leaderHints[group] == peer { leaderHints[group] = nil }
     for group in busy.groups { forwarders[group].lost(peer) }

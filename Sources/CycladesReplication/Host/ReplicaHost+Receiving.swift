@@ -11,10 +11,11 @@ extension ReplicaHost {
     guard let header = try? WireHeader(verifying: frame, cluster: cluster) else {
       return refuseCorruptFrame(from: peer)
     }
+    let sender = handshake.incarnations.sender(peer)
     guard header.kind == .bundle else {
-      return received(header, in: frame, bodyAt: WireHeader.byteCount, from: sender(peer), retained)
+      return received(header, in: frame, bodyAt: WireHeader.byteCount, from: sender, retained)
     }
-    return usesBundles && received(bundle: header, frame, from: sender(peer), retained)
+    return received(bundle: header, frame, from: sender, retained)
   }
 
   private func refuseCorruptFrame(from peer: NodeID) -> Bool {
@@ -24,7 +25,7 @@ extension ReplicaHost {
   }
 
   private func received(
-    bundle: WireHeader, _ frame: RawSpan, from sender: Sender, _ retained: () -> Bytes
+    bundle: WireHeader, _ frame: RawSpan, from sender: PeerSender, _ retained: () -> Bytes
   ) -> Bool {
     defer { isInsideBundle = false }
     var offset = WireHeader.byteCount
@@ -44,13 +45,13 @@ extension ReplicaHost {
 
   /// - Parameter frame: The message's own frame, or its bundle.
   private func received(
-    _ header: WireHeader, in frame: RawSpan, bodyAt start: Int, from sender: Sender,
+    _ header: WireHeader, in frame: RawSpan, bodyAt start: Int, from sender: PeerSender,
     _ retained: () -> Bytes
   ) -> Bool {
     let (peer, kind, group) = (sender.node, header.kind, Int(header.group))
     let isKnown = group < replicas.count
     guard isKnown || configuration.mayAddGroups else { return refuseCorruptFrame(from: peer) }
-    if peerDirectory.isForeign(peer), !Origin.isAllowedFromForeignNode(kind) { return true }
+    if peerDirectory.isForeign(peer), !ClusterOrigin.isAllowedFromForeignNode(kind) { return true }
     if founding.ignores(peer), kind != .hello, kind != .pulse { return true }
     guard isKnown else {
       if kind == .request || kind == .query {
@@ -72,7 +73,7 @@ extension ReplicaHost {
     case .reply: complete(remote: header, frame.extracting(body), group)
     case .query: receivedQuery(header, ByteSlice(retained()).slice(body), from: sender, group)
     case .notice: received(notice: frame.extracting(body), from: peer)
-    case .hello: if case .failure = acceptHello(retained()) { return false }
+    case .hello: return receivedUpdate(frame)
     case .pulse: receivedHeartbeat(header, frame.extracting(body), from: peer)
     case .snapshotHead, .snapshotPart, .snapshotEnd:
       peerDirectory.noteTransfer(from: peer, now: now)
@@ -117,7 +118,7 @@ extension ReplicaHost {
     member(group)?.core.fetchedBytesMax = left
   }
 
-  private func deliver(_ message: Message, _ header: WireHeader, from sender: Sender) {
+  private func deliver(_ message: Message, _ header: WireHeader, from sender: PeerSender) {
     let group = Int(header.group)
     if founding.isWaiting {
       // A leader shows that the cluster exists, although its release may send no introduction.
@@ -125,11 +126,32 @@ extension ReplicaHost {
       founding.endWait()
     }
     guard let replica = member(group) ?? join(group, header) else { return }
-    if mayCount(sender, replica) || isInquiry(header, of: sender.node, replica) {
+    if sender.mayCount(in: replica) || isInquiry(header, of: sender.node, replica) {
       replica.received(message, from: sender.node, incarnation: sender.incarnation)
     } else {
       catchUp(replica, by: message, from: sender.node)
     }
+  }
+
+  /// Lets a replica catch up from a peer that may not count, but has decided more. Those decisions
+  /// tell which folder the peer should have. It neither gives nor gets a vote here.
+  private func catchUp(_ replica: Group, by message: Message, from peer: NodeID) {
+    guard configuration.plantedBug != .staleIncarnation else { return }
+    var message = message
+    let decided: Slot
+    switch message {
+    case .accept(let entry): decided = entry.commit
+    case .heartbeat(_, let commit, _, _), .quiesce(_, let commit): decided = commit
+    case .learn(let entries): decided = entries.last?.slot ?? 0
+    // Such a replica does not answer a pre-vote, but fetches from its sender.
+    case .canvass(let commit, _) where replica.isVotingSuspended: decided = commit
+    case .canvassReply(_, let promised, let commit, let token):
+      message = .canvassReply(granted: false, promised: promised, commit: commit, token: token)
+      decided = commit
+    default: return
+    }
+    // Without the incarnation, which the core would later propose as the member's.
+    if decided > replica.core.commit { replica.received(message, from: peer, incarnation: 0) }
   }
 
   /// Whether a non-member asks what was decided. That is allowed with any folder, because it is how
@@ -139,17 +161,15 @@ extension ReplicaHost {
   }
 
   private func receivedQuery(
-    _ header: WireHeader, _ body: ByteSlice, from sender: Sender, _ group: Int
+    _ header: WireHeader, _ body: ByteSlice, from sender: PeerSender, _ group: Int
   ) {
     guard let replica = member(group), replica.leads else {
       return complete(.notLeader(leader: knownLeader(of: group)), to: sender.node, group: group)
     }
     busy.insert(group)
-    let query = Queries.Query(
-      origin: sender.node, id: header.token, body: body,
-      acceptsPartialReply: header.flags == Frames.acceptsPartialReply)
+    let query = Queries.Query(origin: sender.node, id: header.token, body: body)
     replica.read(
-      query, confirming: mayCount(sender, replica) ? header.ballot : .zero,
+      query, confirming: sender.mayCount(in: replica) ? header.ballot : .zero,
       incarnation: sender.incarnation)
   }
 

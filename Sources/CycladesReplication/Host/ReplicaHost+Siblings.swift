@@ -8,7 +8,7 @@ package protocol SiblingHosts: AnyObject {
   /// Delivers a peer's frame to another host's `ReplicaHost.received(_:passedOnFrom:incarnation:)`.
   func pass(_ frame: Bytes, from peer: NodeID, incarnation: UInt64, to host: Int)
   /// Delivers a peer's hello to `ReplicaHost.introduced(by:)` of all other hosts.
-  func introduce(_ hello: Bytes)
+  func introduce(_ hello: PeerHello)
   /// Takes this host's log size and the space its next snapshot needs; returns the node's totals.
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int)
 }
@@ -24,7 +24,7 @@ extension ReplicaHost {
   func passOn(_ frame: RawSpan, from peer: NodeID, _ retained: () -> Bytes) -> Bool {
     guard let siblings,
       let header = try? WireHeader(verifyingHeaderOf: frame, cluster: cluster),
-      header.kind != .notice, header.kind != .bundle
+      header.kind != .notice, header.kind != .bundle, header.kind != .hello
     else { return false }
     if header.kind == .pulse {
       // Every host needs heartbeats: a leader that sees no live peer lets its group go quiet.
@@ -42,7 +42,7 @@ extension ReplicaHost {
   }
 
   /// Passes on a bundle's record for a group of another host, as a frame; false if it is for this one.
-  func passOn(_ record: WireHeader, body: RawSpan, from sender: Sender) -> Bool {
+  func passOn(_ record: WireHeader, body: RawSpan, from sender: PeerSender) -> Bool {
     guard let siblings, !configuration.share.has(record.group), record.kind != .notice else {
       return false
     }
@@ -75,15 +75,5 @@ extension ReplicaHost {
     }
     // A corrupt frame was corrupted in transit, and is dropped like a lost one.
     _ = received(frame.span, from: peer) { frame }
-  }
-
-  /// Handles a hello that another host of this node accepted.
-  package func introduced(by hello: [UInt8]) {
-    guard !isStopping, let frame = try? Bytes(copying: hello, in: reactor.pool) else { return }
-    _ = validateHello(frame, isVouchedFor: true)
-  }
-
-  func isMismatch(_ hello: Bytes) -> Bool {
-    configuration.share.isMismatch(WireHeader(trusting: hello.span))
   }
 }

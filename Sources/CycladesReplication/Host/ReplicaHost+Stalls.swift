@@ -22,29 +22,19 @@ extension ReplicaHost {
   package func addSibling(_ activity: ReactorActivity) { stalls.siblings.append(activity) }
 
   var watchdogConfiguration: Watchdog.Configuration {
-    var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
-    heartbeat.flags = Frames.fromWatchdog | Frames.answersPings
-    heartbeat.extra = incarnation
-    heartbeat.count = bootID.number
+    let hello = PeerHello(
+      format: newestHelloFormat, purpose: .watchdog, sender: node, bootID: bootID, share: share)
     return Watchdog.Configuration(
-      heartbeat: heartbeat, cluster: cluster, share: configuration.share,
+      hello: hello, cluster: cluster,
       electionTimeout: configuration.timing.electionTimeout,
       tls: reactor.ownFrameTLS)
   }
 
-  func acceptWatchdog(_ frame: Bytes) -> PeerIdentity? {
-    guard let header = try? WireHeader(verifying: frame.span, cluster: cluster),
-      header.kind == .pulse, header.flags & Frames.fromWatchdog != 0
-    else { return nil }
-    return PeerIdentity(node: header.sender, incarnation: header.extra, bootNumber: header.count)
-  }
-
-  /// Tells the watchdog whom to report to, which is never a build without watchdogs, and whose
-  /// heartbeats are delayed by a backlog.
+  /// Tells the watchdog whom to report to, and whose heartbeats are delayed by a backlog.
   func updateWatchdog() {
     var peers: [NodeID: SocketAddress] = [:]
-    for peer in stalls.listeningPeers {
-      guard let link = peerDirectory.link(to: peer), link.isReady else { continue }
+    for peer in peerDirectory.connected {
+      guard let link = peerDirectory.link(to: peer) else { continue }
       peers[peer] = link.address
       let delay = link.sampleDelay()
       guard delay > 0 else { continue }
@@ -57,7 +47,6 @@ extension ReplicaHost {
 
   /// Handles the part of a peer's heartbeat that concerns stalls.
   func noteStalls(in heartbeat: WireHeader, of peer: NodeID) {
-    if heartbeat.flags & Frames.acceptsWatchdog != 0 { stalls.listeningPeers.insert(peer) }
     guard heartbeat.flags & Frames.fromWatchdog != 0 else { return }
     stalls.noteStall(of: peer, now: now)
     discountStall(of: peer, lasting: heartbeat.slot)

@@ -81,7 +81,7 @@ extension ReplicaHost {
       writtenBytes: storage.counters.bytes, snapshotBytes: snapshots.byteCount,
       snapshotsWritten: snapshots.counters.written,
       snapshotsInstalled: snapshots.counters.installed, commandBytesCopied: counters.copiedBytes,
-      joinedBytes: storage.counters.joinedBytes, peersRefused: counters.peersRefused,
+      joinedBytes: storage.counters.joinedBytes, peersRefused: handshake.refusedCount,
       recovery: counters.recovery,
       audits: counters.audits, isDiskFull: diskPressure != .normal)
   }

@@ -28,8 +28,6 @@ public final class ReplicaHost {
   }
   /// The error that made the host stop by itself, if any.
   public private(set) var failure: ReplicationError?
-  /// Identifies this run of the node.
-  package private(set) var bootID = BootID(incarnation: 0, generation: 0, number: 0)
   /// The node's other hosts, if it has several reactors. Retained until `stop`.
   package var siblings: (any SiblingHosts)?
 
@@ -54,6 +52,7 @@ public final class ReplicaHost {
   package var noticeHandler: (marker: UInt8, handle: ([UInt8], NodeID) -> Void)?
   var forwarders: [RequestForwarder] = []
   private(set) var peerDirectory: PeerDirectory!
+  private(set) var handshake: Handshake!
   private(set) var founding: ClusterFounding!
   var batching = AdaptiveBatching()
   /// By group: the node to send requests to when this node has no replica, or when the leader that
@@ -152,6 +151,10 @@ public final class ReplicaHost {
       hostCount: configuration.share.count, owner: self)
     peerDirectory = PeerDirectory(
       timing: configuration.effectiveTiming, ownAddress: configuration.peers[node], host: self)
+    handshake = Handshake(
+      HandshakeContext(
+        configuration: configuration, folder: folder, storage: storage, directory: peerDirectory,
+        reactor: reactor, logger: logger, host: self))
     forwarders = groups.indices.map {
       RequestForwarder(
         group: $0, node: configuration.node, limits: configuration.limits, host: self)
@@ -209,11 +212,7 @@ public final class ReplicaHost {
       host: self, logger: logger, now: reactor.clock.nanoseconds)
     // The next write of the superblock stores it, at the latest with the first promise.
     folder.superblock.content.identity.founderFolders = founding.founders
-    if let shared = configuration.bootID {
-      bootID = shared
-    } else {
-      bootID = try folder.recordBoot(UInt32(truncatingIfNeeded: reactor.random()) | 1)
-    }
+    try handshake.bootIDs.boot()
   }
 
   /// Runs a step of the scrubber. A segment beyond repair is dropped once snapshots cover it.
@@ -354,8 +353,7 @@ public final class ReplicaHost {
     awake.keep { replicas[$0]?.core.isQuiet == false }
     if now >= peerCheckAt {
       peerCheckAt = now + Self.peerCheckInterval
-      replaceLostFolders()
-      recordReplacedFolders()
+      handshake.incarnations.replaceLostFolders()
       forgetDepartedPeers()
     }
     storage.tick(now)

@@ -24,6 +24,7 @@ final class BulkLane: Endpoint {
   private unowned let host: any PeerHost
   private var connection: ConnectionID?
   private var relay: Relay?
+  private var helloFormat = HelloFormat.tagged
   private var output: PeerOutput?
   private var pings: Pings?
   /// What waits for the connection to open.
@@ -48,10 +49,11 @@ final class BulkLane: Endpoint {
   var backlog: Int { queuedBytes + (connection.map(host.reactor.queuedBytes) ?? 0) }
 
   /// Dials unless there is a connection; false for a while after one has failed to reach the peer.
-  func open(at address: SocketAddress, via relay: Relay?) -> Bool {
+  func open(at address: SocketAddress, via relay: Relay?, _ helloFormat: HelloFormat) -> Bool {
     if connection != nil { return true }
     if let failedAt, host.reactor.now - failedAt < PeerFrames.helloTimeout { return false }
     self.relay = relay
+    self.helloFormat = helloFormat
     connection = host.connect(to: address, via: relay, endpoint: self)
     return true
   }
@@ -122,7 +124,7 @@ final class BulkLane: Endpoint {
     guard connection == self.connection else { return }
     if relay != nil { host.askForRelay(to: peer, on: connection) }
     // The link has validated the peer, so nothing waits for its hello.
-    host.sendHello(connection, refusing: nil)
+    host.sendHello(on: connection, helloFormat)
     if kind == .transfers { host.send(control: Frames.opensTransfers, on: connection) }
     pings = Pings(helloSentAt: host.reactor.now)
     let output = PeerOutput(connection, host: host, queueMax: Self.queueMax)
@@ -140,7 +142,6 @@ final class BulkLane: Endpoint {
     guard connection == self.connection,
       let header = try? WireHeader(verifying: frame.span, cluster: host.cluster)
     else { return }
-    if header.kind == .bundle { output?.usesBundles = host.usesBundles }
     _ = pings?.accept(header)
   }
 

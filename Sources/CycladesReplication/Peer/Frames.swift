@@ -2,24 +2,22 @@ import CycladesTransport
 
 /// The flags of the frames that hosts exchange.
 enum Frames {
-  /// Flag of a query whose origin resends what a partial reply leaves out. Builds before the first
-  /// release do not set it.
+  /// Set on every query, because release 0.5.0 otherwise sends no partial reply.
   static let acceptsPartialReply: UInt16 = 1
   /// Flag of a pre-vote (`canvass`) that must not make its receiver rejoin the group.
   static let forNonMember: UInt16 = 1
-  /// Flag of a node heartbeat (`pulse`) whose sender accepts the connections of watchdogs.
+  /// Set on every node heartbeat (`pulse`), because release 0.5.0 otherwise connects no watchdog.
   static let acceptsWatchdog: UInt16 = 1
   /// Flag of a node heartbeat from a `Watchdog`. Its `slot` is the stall since the last one, in
-  /// nanoseconds; `extra` and `count` are the sender's incarnation and boot number.
-  static let fromWatchdog: UInt16 = 2
+  /// nanoseconds.
+  static let fromWatchdog = LegacyHello.fromWatchdog
   /// On a heartbeat: the next one follows only after the slow interval.
   static let isSlowHeartbeat: UInt16 = 4
   // `DiskFault` has the next flags of a heartbeat. They are about reactor `extra` of the sender's
-  // `count`, which are both 0 up to release 0.3.0.
-  /// On a heartbeat: its sender answers pings, which tell its clock better.
+  // `count`.
+  /// Set on every heartbeat since release 0.5.0.
   static let answersPings: UInt16 = 32
-  // The next flags make a `pulse` a frame about its own connection. Only a peer that has sent a pong
-  // gets them, which release 0.4.0 does not.
+  // The next flags make a `pulse` a frame about its own connection.
   /// Asks for a pong.
   static let ping: UInt16 = 64
   /// Follows a listener's hello, and answers each ping. `time` is the sender's wall clock, and `chain`

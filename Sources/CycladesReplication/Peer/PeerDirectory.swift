@@ -1,35 +1,25 @@
 import CycladesPaxos
 import CycladesTransport
 
-/// Everything that a host knows about its peers in memory: connections, addresses, the content of
-/// their handshakes, their clocks and disks, and which of them are alive.
+/// A host's connections to its peers, their addresses, clocks and disks, the process behind each, and
+/// which of them are alive.
 ///
-/// The directory only keeps the state. The host decides what follows from it, and keeps the durable
-/// part (incarnations and boot records) in the superblock.
+/// The directory only keeps the state. The host and its `Handshake` decide what follows from it.
 final class PeerDirectory {
   /// The state of a peer that no per-message path reads.
   private struct Details {
     var addresses = PeerAddresses()
     var announcement: [UInt8]?
-    var duplicate: Duplicate?
-    /// The last incarnation with which a group has re-added it.
-    var readdedFolder: UInt64?
   }
 
-  /// A second process that claimed a peer's node ID while the first seemed to be alive.
-  private struct Duplicate {
-    var bootNumber: UInt32
-    var firstSeenAt: UInt64
-    /// The last heartbeat of the first process.
-    var originalHeardAt: UInt64
-  }
+  /// Unknown peers are refused once this many are known.
+  static let peersMax = 1024
 
   private unowned let host: any PeerHost
   private let listener: PeerListener
   private var links = NodeTable<PeerLink>()
   private var details: [NodeID: Details] = [:]
   private var handshakes = PeerHandshakes()
-  private var origins: [NodeID: UInt64] = [:]
   private var foreign: Set<NodeID> = []
   /// The failure detector that all quiet groups share.
   private var presence: Presence
@@ -89,7 +79,7 @@ final class PeerDirectory {
     for peer in ids {
       let partialBytes = listener.partialTransferBytes(from: peer)
       let evidence = PeerLink.Evidence(
-        isSilent: silent.contains(peer), isStalled: isStalled(peer),
+        isStalled: isStalled(peer),
         isDistant: heartbeats.isSlow(peer),
         isTransferring: transfers.isArriving(from: peer, now: now, partialBytes: partialBytes))
       links[peer]?.check(evidence) { ids.compactMap { $0 == peer ? nil : links[$0]?.asRelay } }
@@ -124,7 +114,7 @@ final class PeerDirectory {
       details[peer] = nil
       handshakes.forget(peer)
       transfers.forget(peer)
-      setOrigin(nil, of: peer, isForeign: false)
+      foreign.remove(peer)
       silent.remove(peer)
       heartbeats.forget(peer)
       clock.forget(peer)
@@ -194,21 +184,14 @@ final class PeerDirectory {
   }
 
   /// Records an accepted hello at `now`, in nanoseconds.
-  func noteHello(of peer: PeerIdentity, _ compatibility: Compatibility, now: UInt64) {
+  func noteHello(of peer: PeerIdentity, announcing announcement: [UInt8], now: UInt64) {
     departures.cancel(peer.node)
-    handshakes.note(
-      peer.node, peer.incarnation, bootNumber: peer.bootNumber, compatibility, now: now)
-  }
-
-  func setAnnouncement(_ announcement: [UInt8], of peer: NodeID) {
-    details[peer, default: Details()].announcement = announcement
+    handshakes.note(peer, now: now)
+    details[peer.node, default: Details()].announcement = announcement
   }
 
   /// The data folder of a peer's last handshake; 0 before the first.
   func incarnation(of peer: NodeID) -> UInt64 { handshakes.incarnation(peer) }
-
-  /// A peer's versions; `nil` before its first handshake.
-  func compatibility(of peer: NodeID) -> Compatibility? { handshakes.compatibility(peer) }
 
   /// Whether the peer's last handshake had this folder and boot number.
   func isCurrent(_ peer: PeerIdentity) -> Bool { handshakes.isCurrent(peer) }
@@ -218,10 +201,12 @@ final class PeerDirectory {
     handshakes.replacement(of: member, now: now)
   }
 
-  /// Records that a group has re-added a peer; true if it is the first to do so with this folder.
-  func noteReadded(_ peer: NodeID, withFolder incarnation: UInt64) -> Bool {
-    exchange(&details[peer, default: Details()].readdedFolder, with: incarnation) != incarnation
+  /// A foreign peer may follow and send requests, but not lead; see `ClusterOrigin`.
+  func setForeign(_ isForeign: Bool, _ peer: NodeID) {
+    if isForeign { foreign.insert(peer) } else { foreign.remove(peer) }
   }
+
+  func isForeign(_ peer: NodeID) -> Bool { !foreign.isEmpty && foreign.contains(peer) }
 
   // MARK: Departures
 
@@ -237,39 +222,6 @@ final class PeerDirectory {
   func departuresDue(gone: Set<NodeID>) -> Set<NodeID> { departures.check(gone: gone) }
 
   func isDeparting(_ peer: NodeID) -> Bool { departures.contains(peer) }
-
-  // MARK: Origins
-
-  /// The cluster origin in each peer's hello; `Origin.none` if the peer has none yet.
-  var allOrigins: [NodeID: UInt64] { origins }
-
-  func origin(of peer: NodeID) -> UInt64? { origins[peer] }
-
-  /// Forgets the origin of a peer that has come back with another folder.
-  func forgetOrigin(of peer: NodeID) { origins[peer] = nil }
-
-  /// Records a peer's origin. A foreign peer may follow and send requests, but not lead.
-  func setOrigin(_ origin: UInt64?, of peer: NodeID, isForeign: Bool) {
-    origins[peer] = origin
-    if isForeign { foreign.insert(peer) } else { foreign.remove(peer) }
-  }
-
-  func isForeign(_ peer: NodeID) -> Bool { !foreign.isEmpty && foreign.contains(peer) }
-
-  // MARK: Duplicate processes
-
-  /// Records that another process claims a live peer's node ID. Returns for how long, in
-  /// nanoseconds, the original has kept sending heartbeats since that process first appeared.
-  func noteDuplicate(of peer: NodeID, bootNumber: UInt32, now: UInt64) -> UInt64 {
-    if let known = details[peer]?.duplicate, known.bootNumber == bootNumber {
-      return known.originalHeardAt - known.firstSeenAt
-    }
-    details[peer, default: Details()].duplicate = Duplicate(
-      bootNumber: bootNumber, firstSeenAt: now, originalHeardAt: now)
-    return 0
-  }
-
-  func forgetDuplicate(of peer: NodeID) { details[peer]?.duplicate = nil }
 
   // MARK: Liveness
 
@@ -293,15 +245,11 @@ final class PeerDirectory {
   func noteHeartbeat(
     _ heartbeat: WireHeader, from peer: NodeID, now: UInt64, ignoresDelay: Bool = false
   ) {
-    if heartbeat.flags & Frames.answersPings == 0 || ignoresDelay {
-      // A build before the first release sends 0, which is ignored.
+    if ignoresDelay {
       clock.hear(heartbeat.time, from: peer, at: host.reactor.clock)
     } else if clock.overhear(heartbeat.time, from: peer, at: host.reactor.clock) {
       links[peer]?.ping()
     }
-    // A duplicate's original is still running. Reading a dictionary is much cheaper than opening it
-    // for a change.
-    if details[peer]?.duplicate != nil { details[peer]?.duplicate?.originalHeardAt = now }
     if heartbeat.flags & Frames.isSlowHeartbeat != 0 {
       _ = presence.hear(peer, now: now + 2 * heartbeats.slowInterval)
     }

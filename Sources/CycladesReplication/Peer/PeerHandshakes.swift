@@ -7,40 +7,24 @@ extension MembershipSchedule {
   }
 }
 
-/// The data folder, boot number and versions from each peer's last handshake.
+/// The data folder and boot number from each peer's last handshake.
 ///
 /// A node that comes back with another folder has forgotten its promises. It is accepted so that it
 /// can catch up, but its votes do not count until the group has re-added it.
 struct PeerHandshakes {
   private var seen = NodeTable<(incarnation: UInt64, since: UInt64, bootNumber: UInt32)>()
-  private var compatibilities: [NodeID: Compatibility] = [:]
 
   /// A peer must show a new folder for this long, in nanoseconds. That rules out two nodes that
   /// alternate under one ID by mistake.
   private static let stableTime: UInt64 = 3_000_000_000
 
   /// Records a peer's hello at `now`, in nanoseconds.
-  mutating func note(
-    _ peer: NodeID, _ incarnation: UInt64, bootNumber: UInt32, _ compatibility: Compatibility,
-    now: UInt64
-  ) {
-    let last = seen[peer]
-    var compatibility = compatibility
-    // Handshakes on different connections overtake each other, and a folder's version only rises.
-    if last?.incarnation == incarnation, let known = compatibilities[peer] {
-      compatibility.requiredVersion = max(compatibility.requiredVersion, known.requiredVersion)
-    }
-    compatibilities[peer] = compatibility
-    seen[peer] = (incarnation, last?.incarnation == incarnation ? last!.since : now, bootNumber)
+  mutating func note(_ peer: PeerIdentity, now: UInt64) {
+    let since = seen[peer.node].flatMap { $0.incarnation == peer.incarnation ? $0.since : nil }
+    seen[peer.node] = (peer.incarnation, since ?? now, peer.bootNumber)
   }
 
-  mutating func forget(_ peer: NodeID) {
-    seen[peer] = nil
-    compatibilities[peer] = nil
-  }
-
-  /// A peer's versions; `nil` before its first handshake.
-  func compatibility(_ peer: NodeID) -> Compatibility? { compatibilities[peer] }
+  mutating func forget(_ peer: NodeID) { seen[peer] = nil }
 
   /// Whether the peer's last handshake had this folder and boot number.
   func isCurrent(_ peer: PeerIdentity) -> Bool {

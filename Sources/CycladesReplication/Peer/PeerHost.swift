@@ -12,25 +12,21 @@ protocol PeerHost: AnyObject {
   var process: PeerIdentity { get }
   /// How long a connection may leave a ping unanswered: two election timeouts.
   var silenceMax: Duration { get }
-  /// Whether this node sends bundles and announces that it reads them.
-  var usesBundles: Bool { get }
+  var share: HostShare { get }
+  var newestHelloFormat: HelloFormat { get }
   /// How many entries were decided in groups while this node led them.
   var decisions: UInt64 { get }
-  /// Sends this node's hello, the first frame in each direction of a connection. To a refused peer
-  /// it carries the reason.
-  func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?)
+  /// This node's hello. To a refused peer it carries the reason.
+  func hello(refusing refusal: PeerRefusal?) -> PeerHello
   /// Sends a hello that the peer answers without recording anything.
   func sendProbe(on connection: ConnectionID)
+  func decodeHello(_ frame: RawSpan) -> Result<PeerHello, PeerRefusal>
   /// Validates a peer's hello: returns its identity, or the reason to refuse it.
-  func acceptHello(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal>
-  /// The process that a connection's first frame names, if that frame is from a watchdog.
-  func acceptWatchdog(_ frame: Bytes) -> PeerIdentity?
+  func accept(_ hello: PeerHello) -> Result<PeerIdentity, PeerRefusal>
   func opened(_ peer: NodeID)
   func lost(_ peer: NodeID)
   /// The peer was up and its machine now refuses connections, so its process has exited.
   func ended(_ peer: NodeID)
-  /// Whether the hello comes from a reactor of the peer that does not own this host's groups.
-  func isMismatch(_ hello: Bytes) -> Bool
   /// Handles a frame after the hello; false closes the connection.
   ///
   /// - Parameter retained: The same frame as an object, which is made only if it is needed.
@@ -44,6 +40,13 @@ extension PeerHost {
     reactor.connect(
       to: relay?.address ?? address, mode: PeerFrames.mode, timeout: PeerFrames.helloTimeout,
       endpoint: endpoint)
+  }
+
+  /// Sends this node's hello, the first frame in each direction of a connection.
+  func sendHello(on connection: ConnectionID, _ format: HelloFormat, refusing: PeerRefusal? = nil) {
+    var hello = hello(refusing: refusing)
+    hello.format = format
+    reactor.send(hello, on: connection, cluster: cluster)
   }
 
   func askForRelay(to peer: NodeID, on connection: ConnectionID) {
@@ -65,6 +68,13 @@ extension PeerHost {
   }
 }
 
+extension Reactor {
+  func send(_ hello: PeerHello, on connection: ConnectionID, cluster: UInt64) {
+    var (header, body) = hello.encoded(cluster: cluster)
+    send(connection, &header, body.rawSpan)
+  }
+}
+
 /// The peer on a connection: its node ID, and the data folder in its hello.
 ///
 /// Two processes may claim one node ID, for instance when a replaced machine comes back. Neither
@@ -76,13 +86,21 @@ struct PeerIdentity: Equatable {
   var bootNumber: UInt32
 }
 
+extension PeerIdentity {
+  init(_ hello: PeerHello) {
+    self.init(
+      node: hello.sender, incarnation: hello.bootID.incarnation, bootNumber: hello.bootID.number)
+  }
+}
+
 /// The reason why a peer's hello was refused.
 struct PeerRefusal: Error {
   var reason: String
   /// The conflict of its boot ID, if that is the reason.
   var conflict: BootConflict?
-  /// The peer is too old, and predates cluster versions: it cannot tell that from a handshake.
-  var isOfFirstRelease = false
+  /// The peer predates release 0.5.0. The handshake has logged that, and the peer gets no hello,
+  /// which it would accept.
+  var isOutdated = false
   /// The peer's announcement, if the hello could be read that far.
   var announcement: [UInt8] = []
   /// The same hello may be accepted a moment later.

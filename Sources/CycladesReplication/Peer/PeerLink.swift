@@ -19,6 +19,9 @@ final class PeerLink: Endpoint {
   private(set) var relay: Relay?
   private var nextRelay: Relay?
   private var pings: Pings?
+  private var negotiation: HelloNegotiation
+  /// The format of the hellos on the connection.
+  var helloFormat: HelloFormat { negotiation.format }
   private let finder: PathFinder
   private let transfers: BulkLane
   private let messages: BulkLane
@@ -78,6 +81,7 @@ final class PeerLink: Endpoint {
     self.ownAddress = ownAddress
     self.host = host
     self.directory = directory
+    negotiation = HelloNegotiation(newestFormat: host.newestHelloFormat)
     finder = PathFinder(peer, host: host)
     transfers = BulkLane(.transfers, to: peer, host: host)
     messages = BulkLane(.messages, to: peer, host: host)
@@ -101,15 +105,13 @@ final class PeerLink: Endpoint {
 
   /// The lane for bulk traffic; `nil` if that has to share this connection.
   func lane(_ kind: BulkLane.Kind) -> BulkLane? {
-    guard answersPings else { return nil }
+    guard isReady else { return nil }
     let lane = kind == .transfers ? transfers : messages
-    return lane.open(at: address, via: relay) ? lane : nil
+    return lane.open(at: address, via: relay, helloFormat) ? lane : nil
   }
 
   /// The bytes of published messages that wait to be sent.
-  var messageBacklog: Int {
-    answersPings ? messages.backlog : connection.map(host.reactor.queuedBytes) ?? 0
-  }
+  var messageBacklog: Int { isReady ? messages.backlog : 0 }
 
   /// Backpressure for gossip: whether there is room for this much more. Other traffic in the queue
   /// does not count.
@@ -172,7 +174,7 @@ final class PeerLink: Endpoint {
   func opened(_ connection: ConnectionID) {
     isConnected = true
     if relay != nil { host.askForRelay(to: peer, on: connection) }
-    host.sendHello(connection, refusing: nil)
+    host.sendHello(on: connection, helloFormat)
     pings = Pings(helloSentAt: host.reactor.now)
     host.reactor.schedule(after: PeerFrames.helloTimeout) { [weak self] in
       guard let self, !isReady, connection == self.connection else { return }
@@ -182,19 +184,28 @@ final class PeerLink: Endpoint {
 
   func received(_ connection: ConnectionID, frame: Bytes) {
     if let output {
-      // After its hello, a listener only announces bundles and answers pings.
+      // After its hello, a listener only answers pings.
       guard let header = try? WireHeader(verifying: frame.span, cluster: host.cluster) else {
         return
       }
-      if header.kind == .bundle { output.usesBundles = host.usesBundles }
       guard let sentAt = pings?.sentAt, pings?.accept(header) == true else { return }
       output.noteClock(header.chain, at: host.reactor.clock)
       return directory.clock.hear(header.time, from: peer, since: sentAt, at: host.reactor.clock)
     }
-    switch host.acceptHello(frame) {
+    switch host.decodeHello(frame.span) {
+    case .success(let hello): received(hello, on: connection)
+    case .failure(let refusal): refuse(connection, refusal)
+    }
+  }
+
+  private func received(_ hello: PeerHello, on connection: ConnectionID) {
+    guard negotiation.accept(answer: hello.format) else {
+      return host.reactor.close(connection, flush: false)
+    }
+    switch host.accept(hello) {
     case .success where isStopped: return  // It listens somewhere else now.
     case .success(let identity) where identity.node == peer:
-      if mismatches < PeerFrames.mismatchesMax, host.isMismatch(frame) {
+      if mismatches < PeerFrames.mismatchesMax, hello.isFromOtherHost(than: host.share) {
         mismatches += 1
         delay = .milliseconds(1)
         nextRelay = relay
@@ -227,7 +238,7 @@ final class PeerLink: Endpoint {
   private func refuse(_ connection: ConnectionID, _ refusal: PeerRefusal) {
     lastRefusal = (refusal, host.reactor.now)
     let reason = refusal.reason
-    if refusals.shouldLog(reason, now: host.reactor.now) {
+    if !refusal.isOutdated, refusals.shouldLog(reason, now: host.reactor.now) {
       host.logger.error("peer refused", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
     }
     delay = PeerLink.delayMax
@@ -239,6 +250,12 @@ final class PeerLink: Endpoint {
     self.connection = nil
     lastClose = (reason, host.reactor.now)
     pings = nil
+    let hasHungUp = isConnected && (reason == .endOfInput || reason == .reset)
+    if negotiation.noteClose(hasPeerHungUp: hasHungUp), !isStopped {
+      isConnected = false
+      self.connection = host.connect(to: address, via: relay, endpoint: self)
+      return
+    }
     if isReady {
       output = nil
       if !exchange(&isLeavingRelay, with: false) { closeLanes(flush: false) }
@@ -268,8 +285,6 @@ final class PeerLink: Endpoint {
 extension PeerLink {
   /// What the host knows of a peer apart from its link.
   struct Evidence {
-    /// Whether its heartbeats have timed out.
-    var isSilent = false
     /// Whether it is in a long command.
     var isStalled = false
     /// Whether it shares no group with this node, so that it is checked less often.
@@ -278,11 +293,9 @@ extension PeerLink {
     var isTransferring = false
   }
 
-  private var answersPings: Bool { isReady && pings?.areAnswered == true }
-
   /// Whether the peer has answered its last ping, or has not had much time to.
   private var isAnswering: Bool {
-    guard answersPings, let pings else { return false }
+    guard isReady, let pings else { return false }
     return !pings.isPending || host.reactor.now - pings.sentAt < host.silenceMax / 2
   }
 
@@ -291,7 +304,7 @@ extension PeerLink {
 
   /// Pings the peer now, unless a ping is pending.
   func ping() {
-    if answersPings, let connection { pings?.send(on: connection, host) }
+    if isReady, let connection { pings?.send(on: connection, host) }
   }
 
   /// Pings the peer, and looks for a better path if it needs one. Call it at every heartbeat.
@@ -331,8 +344,7 @@ extension PeerLink {
     guard let connection, let pings, !evidence.isStalled, !evidence.isTransferring else {
       return false
     }
-    if pings.areAnswered { return pings.isOverdue(on: connection, host) }
-    return evidence.isSilent && !host.reactor.isTransferring(connection, within: host.silenceMax)
+    return pings.isOverdue(on: connection, host)
   }
 
   /// Whether dialling has failed for a while. A relay must not hide that the peer rejects this node.

@@ -134,36 +134,47 @@ final class PeerListener: Endpoint, FrameViewer {
       if clients.accept(connection, frame) { return }
     }
     if handlesRelay(frame, connection) { return }
-    if let peer = host.acceptWatchdog(frame) {
-      // The watchdog redials until its host's handshake has been accepted.
-      guard directory.isCurrent(peer) else { return host.reactor.close(connection, flush: false) }
-      peers[connection] = peer
-      return host.sendHello(connection, refusing: nil)
-    }
-    switch host.acceptHello(frame) {
-    case .success(let peer):
-      peers[connection] = peer
-      host.sendHello(connection, refusing: nil)
-      guard host.usesBundles else { return }
-      announceBundles(connection)
-      sendPong(on: connection)
-    case .failure(let refusal):
-      if refusal.prober == nil, refusals.shouldLog(refusal.reason, now: host.reactor.now) {
-        host.logger.warning(
-          "refused a peer connection",
-          metadata: [
-            "from": "\(host.reactor.peerAddress(connection)?.description ?? "?")",
-            "reason": "\(refusal.reason)",
-          ])
-      }
-      // Send a hello before closing, so that the other side can log the reason too.
-      host.sendHello(connection, refusing: refusal)
-      host.reactor.close(connection, flush: true)
+    switch host.decodeHello(frame.span) {
+    case .success(let hello): received(hello, on: connection)
+    // Every release reads the legacy format.
+    case .failure(let refusal): refuse(connection, refusal, .legacy)
     }
   }
 
-  /// An empty bundle after the hello says that this connection may carry bundles. Releases without
-  /// them ignore all that follows the hello.
+  private func received(_ hello: PeerHello, on connection: ConnectionID) {
+    if hello.purpose == .watchdog {
+      let peer = PeerIdentity(hello)
+      // The watchdog redials until its host's handshake has been accepted.
+      guard directory.isCurrent(peer) else { return host.reactor.close(connection, flush: false) }
+      peers[connection] = peer
+      return host.sendHello(on: connection, hello.format)
+    }
+    switch host.accept(hello) {
+    case .success(let peer):
+      peers[connection] = peer
+      host.sendHello(on: connection, hello.format)
+      if hello.format == .legacy { announceBundles(connection) }
+      sendPong(on: connection)
+    case .failure(let refusal): refuse(connection, refusal, hello.format)
+    }
+  }
+
+  private func refuse(_ connection: ConnectionID, _ refusal: PeerRefusal, _ format: HelloFormat) {
+    if refusal.isOutdated { return host.reactor.close(connection, flush: false) }
+    if refusal.prober == nil, refusals.shouldLog(refusal.reason, now: host.reactor.now) {
+      host.logger.warning(
+        "refused a peer connection",
+        metadata: [
+          "from": "\(host.reactor.peerAddress(connection)?.description ?? "?")",
+          "reason": "\(refusal.reason)",
+        ])
+    }
+    // Send a hello before closing, so that the other side can log the reason too.
+    host.sendHello(on: connection, format, refusing: refusal)
+    host.reactor.close(connection, flush: true)
+  }
+
+  /// Release 0.5.0 sends bundles only after it has received an empty one.
   private func announceBundles(_ connection: ConnectionID) {
     var header = WireHeader(kind: .bundle, cluster: host.cluster, group: 0, sender: host.node)
     host.reactor.send(connection, &header, RawSpan())

@@ -3,11 +3,9 @@ import CycladesTransport
 
 /// Sends on one established connection to a peer, in the order of the calls.
 ///
-/// Once the peer has announced that it reads bundles, the short messages of an event loop iteration
-/// share one frame. The announcement ends with the connection, because the peer may roll back.
+/// The short messages of an event loop iteration share one frame, a bundle.
 final class PeerOutput: BufferedSender {
   private struct State {
-    var usesBundles = false
     var bundle = BundleWriter()
     var isFlushScheduled = false
     /// Entries that wait for the next urgent message.
@@ -34,11 +32,6 @@ final class PeerOutput: BufferedSender {
     node = host.node
   }
 
-  var usesBundles: Bool {
-    get { state.value.usesBundles }
-    set { state.value.usesBundles = newValue }
-  }
-
   /// Records that the peer's monotonic clock has reached `milliseconds` by `now`.
   func noteClock(_ milliseconds: UInt64, at now: Instant) {
     state.value.clockOffset = Int64(clamping: milliseconds) - Int64(now.nanoseconds / 1_000_000)
@@ -62,7 +55,7 @@ final class PeerOutput: BufferedSender {
   /// Sends a header and a copy of its body.
   func send(_ header: inout WireHeader, _ body: RawSpan) {
     sendDelayed()
-    if usesBundles, BundleWriter.admits(header) {
+    if BundleWriter.admits(header) {
       state.value.bundle.append(header, body)
       noteRecord()
     } else if prepareFrame() {
@@ -108,7 +101,7 @@ final class PeerOutput: BufferedSender {
   }
 
   private func queue(entry frame: ByteSlice) {
-    if usesBundles, frame.byteCount <= BundleWriter.frameBytesMax {
+    if frame.byteCount <= BundleWriter.frameBytesMax {
       state.value.bundle.append(entry: frame.span)
       noteRecord()
     } else if prepareFrame() {

@@ -6,7 +6,7 @@ import CycladesTransport
 /// They show that the connection still works, and bound the delay of a reading of the peer's clock. One
 /// is in flight at a time. The hello counts as the first.
 struct Pings {
-  /// Whether the peer has answered any. Release 0.4.0 does not.
+  /// Whether the peer has answered any.
   private(set) var areAnswered = false
   private(set) var sentAt: Instant
   private(set) var isPending = true

@@ -79,14 +79,6 @@ final class ChangeRequester {
       calls[index].reason = nil
       return
     }
-    if case .peer(let leader) = route, leader == host.knownLeader(of: 0),
-      host.peers.contains(where: { $0.node == leader && $0.announcement == [] })
-    {
-      return end(
-        id,
-        "node \(leader) leads, and runs a release that takes member changes only from its own "
-          + "process: make the change there, or upgrade it")
-    }
     let permit = calls[index].permit.take()
     if permit != nil { calls[index].openPermits += 1 }
     calls[index].sendAt = host.reactor.now + Self.resendInterval

@@ -61,7 +61,7 @@ struct ChangeResponse: Equatable {
 ///   string:       u16 size  UTF-8
 /// ```
 ///
-/// Other versions and kinds are ignored. Release 0.1.0 ignores all of them.
+/// Other versions and kinds are ignored.
 enum ReplicaMessage: Equatable {
   case addresses([NodeID: AddressRecord])
   case request(ChangeRequest)

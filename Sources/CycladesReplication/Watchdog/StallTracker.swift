@@ -12,8 +12,6 @@ final class StallTracker {
   var siblings: [ReactorActivity] = []
   /// The peers with another number of reactors, whose frames may have to pass through a sibling.
   var relayedPeers: Set<NodeID> = []
-  /// The peers whose heartbeats say that they accept a watchdog's connection.
-  var listeningPeers: Set<NodeID> = []
   private var reportedAt: [NodeID: UInt64] = [:]
   /// A stall counts as going on for this long after its last report.
   private let validity: UInt64
@@ -61,7 +59,6 @@ final class StallTracker {
 
   func forget(_ peer: NodeID) {
     relayedPeers.remove(peer)
-    listeningPeers.remove(peer)
     reportedAt[peer] = nil
     activity.lostPeers.withLock { _ = $0.remove(peer) }
   }

@@ -11,10 +11,9 @@ import Synchronization
 /// one stall exceeds `stallMax`.
 final class Watchdog {
   struct Configuration: Sendable {
-    /// The heartbeat to send, without its times. It identifies the process; see `Frames`.
-    var heartbeat: WireHeader
+    /// The first frame of each connection, which identifies the process and the host.
+    var hello: PeerHello
     var cluster: UInt64
-    var share: HostShare
     /// In nanoseconds.
     var electionTimeout: UInt64
     var tls: TLS?

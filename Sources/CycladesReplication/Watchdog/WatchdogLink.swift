@@ -3,13 +3,14 @@ import CycladesTransport
 
 /// A watchdog's connection to one peer. It ends at the same reactor as the host's `PeerLink`.
 ///
-/// Its first frame is a heartbeat instead of a hello. The peer accepts it if it names the process
-/// of the host's last handshake, and replies with its hello.
+/// The peer accepts its hello if that names the process of the host's last handshake, and replies with
+/// its own.
 final class WatchdogLink: Endpoint {
   let address: SocketAddress
   private let configuration: Watchdog.Configuration
   private let reactor: Reactor
   private var connection: ConnectionID?
+  private var negotiation: HelloNegotiation
   private var isOpen = false
   private var isAccepted = false
   private var dialledAt: Instant?
@@ -22,6 +23,7 @@ final class WatchdogLink: Endpoint {
     self.address = address
     self.configuration = configuration
     self.reactor = reactor
+    negotiation = HelloNegotiation(newestFormat: configuration.hello.format)
   }
 
   /// Dials if there is no connection, or if the peer has not accepted it in time.
@@ -32,6 +34,7 @@ final class WatchdogLink: Endpoint {
 
   private func dial() {
     stop()
+    _ = negotiation.noteClose(hasPeerHungUp: false)
     dialledAt = reactor.now
     connection = reactor.connect(
       to: address, mode: PeerFrames.mode, tls: configuration.tls, endpoint: self)
@@ -46,7 +49,9 @@ final class WatchdogLink: Endpoint {
   func report(stall duration: UInt64) {
     // A peer that does not read has no use for a backlog.
     guard isOpen, let connection, reactor.queuedBytes(connection) == 0 else { return }
-    var heartbeat = configuration.heartbeat
+    var heartbeat = WireHeader(
+      kind: .pulse, cluster: configuration.cluster, group: 0, sender: configuration.hello.sender)
+    heartbeat.flags = Frames.fromWatchdog | Frames.answersPings
     heartbeat.slot = duration
     heartbeat.time = reactor.wallClockMilliseconds
     reactor.send(connection, &heartbeat, RawSpan())
@@ -54,14 +59,18 @@ final class WatchdogLink: Endpoint {
 
   func opened(_ connection: ConnectionID) {
     isOpen = true
-    report(stall: 0)
+    var hello = configuration.hello
+    hello.format = negotiation.format
+    reactor.send(hello, on: connection, cluster: configuration.cluster)
   }
 
   func received(_ connection: ConnectionID, frame: Bytes) {
-    guard let hello = try? WireHeader(verifying: frame.span, cluster: configuration.cluster) else {
+    guard let hello = try? PeerHello(decoding: frame.span, cluster: configuration.cluster) else {
       return stop()
     }
-    if mismatches < PeerFrames.mismatchesMax, configuration.share.isMismatch(hello) {
+    guard negotiation.accept(answer: hello.format) else { return dial() }
+    if mismatches < PeerFrames.mismatchesMax, hello.isFromOtherHost(than: configuration.hello.share)
+    {
       mismatches += 1
       return dial()
     }

@@ -402,9 +402,8 @@ extension SharedHost: SiblingHosts {
     }
   }
 
-  func introduce(_ hello: Bytes) {
-    let bytes = [UInt8](copying: hello.span)
-    tellOthers { $0.siblings?.host.introduced(by: bytes) }
+  func introduce(_ hello: PeerHello) {
+    tellOthers { $0.siblings?.host.introduced(by: hello) }
   }
 
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int) {

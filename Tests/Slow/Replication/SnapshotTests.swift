@@ -90,7 +90,7 @@ private final class OtherReactors: SiblingHosts {
 
   func pass(_ frame: Bytes, from peer: NodeID, incarnation: UInt64, to host: Int) {}
 
-  func introduce(_ hello: Bytes) {}
+  func introduce(_ hello: PeerHello) {}
 
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int) {
     (snapshotBytes + Self.snapshotBytes, logBytes)

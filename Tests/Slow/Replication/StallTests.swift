@@ -200,9 +200,8 @@ struct StallTests {
   @Test("the watchdog's thread sees that this one computes", .timeLimit(.minutes(1)))
   func thread() throws {
     let tracker = StallTracker(Timing())
-    let heartbeat = WireHeader(kind: .pulse, cluster: 1, group: 0, sender: 1)
     try tracker.startWatchdog(
-      .init(heartbeat: heartbeat, cluster: 1, share: HostShare(), electionTimeout: 500_000_000),
+      .init(hello: PeerHello(sender: 1), cluster: 1, electionTimeout: 500_000_000),
       logger: quietLogger())
     defer { tracker.stop() }
     let start = Instant.current()

@@ -95,9 +95,8 @@ final class SiblingLink: SiblingHosts {
     tell(host) { $0.client?.host.received(bytes, passedOnFrom: peer, incarnation: incarnation) }
   }
 
-  func introduce(_ hello: Bytes) {
-    let bytes = [UInt8](copying: hello.span)
-    tellOthers { $0.client?.host.introduced(by: bytes) }
+  func introduce(_ hello: PeerHello) {
+    tellOthers { $0.client?.host.introduced(by: hello) }
   }
 
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int) {

@@ -103,7 +103,7 @@ extension ReplicaHost {
   func appAnnouncement(of other: NodeID) -> AppAnnouncement? {
     if other == node { return app?.announcement }
     guard let peer = peerDirectory.status(of: other), peer.isConnected else { return nil }
-    return peer.announcement.flatMap(AppAnnouncement.init(endOf:))
+    return handshake.lastHello(of: other)?.app
   }
 
   /// Accepts clients on the peer port, for the groups below `groupCount`.

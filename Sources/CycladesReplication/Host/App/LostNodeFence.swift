@@ -21,25 +21,15 @@ final class LostNodeFence {
 
   var epochs: NodeEpochs { settings.epochs.withLock { $0 } }
 
-  /// They precede the `FoundingSource` and the `AppAnnouncement`.
-  private static func epochs(in announcement: [UInt8]) -> NodeEpochs {
-    let source = FoundingSource(announcement: announcement).announcement
-    return NodeEpochs(endOf: announcement.dropLast(source.count + AppAnnouncement.byteCount))
-  }
-
   /// Learns the epochs in a peer's hello, unless one of the two nodes is lost.
   ///
   /// An empty node is refused once, and learns from that reply which epoch to take.
-  func refusal(of peer: NodeID, announcing announcement: [UInt8], isRefusing: Bool) -> PeerRefusal?
-  {
-    func refuse(_ reason: String, _ conflict: BootConflict? = nil) -> PeerRefusal {
-      PeerRefusal(reason: reason, conflict: conflict, announcement: announcement)
-    }
-    let other = Self.epochs(in: announcement)
+  func refusal(of hello: PeerHello) -> PeerRefusal? {
+    let (peer, other) = (hello.sender, hello.epochs)
     if other[peer] < epochs[peer] {
-      return refuse(
-        "node \(peer) was declared lost in a recovery, and rejoins only with an empty data folder",
-        .declaredLost)
+      return PeerRefusal(
+        reason: "node \(peer) was declared lost in a recovery, and rejoins only with an empty data "
+          + "folder", conflict: .declaredLost)
     }
     if other.all.isEmpty { return nil }
     noteData()
@@ -49,7 +39,7 @@ final class LostNodeFence {
         "node \(peer) says that node \(node) was declared lost in a recovery, so the cluster has "
         + "continued without this data: move the data folder away, and start with an empty one"
       stop(reason)
-      return refuse(reason)
+      return PeerRefusal(reason: reason)
     }
     let wasVacant = settings.epochs.withLock {
       $0.merge(other)
@@ -57,10 +47,9 @@ final class LostNodeFence {
     }
     if wasVacant { settings.isReplacement.set(true, by: host.configuration.share) }
     store()
-    guard isRefusing else { return nil }
+    guard hello.conflict == .declaredLost else { return nil }
     return PeerRefusal(
-      reason: "node \(peer) has yet to learn that this node replaces a lost one",
-      announcement: announcement, isTransient: true)
+      reason: "node \(peer) has yet to learn that this node replaces a lost one", isTransient: true)
   }
 
   func tick() {
@@ -70,7 +59,7 @@ final class LostNodeFence {
     announced = epochs
     store()
     for peer in host.peerDirectory.ids {
-      let other = Self.epochs(in: host.peerDirectory.status(of: peer)?.announcement ?? [])
+      let other = host.handshake.lastHello(of: peer)?.epochs ?? NodeEpochs()
       if other[peer] < epochs[peer] {
         host.peerDirectory.reconnect(peer)
       } else {

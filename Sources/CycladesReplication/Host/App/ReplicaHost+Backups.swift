@@ -15,10 +15,9 @@ extension ReplicaHost {
     member(Int(group)).map { $0.core.last > $0.appliedSlot } ?? false
   }
 
-  /// The reason to refuse a peer that began with another backup, if any.
-  func refusal(ofSourceIn announcement: [UInt8], of peer: NodeID) -> String? {
+  func refusal(ofSourceIn hello: PeerHello) -> String? {
     guard let app else { return nil }
-    let other = FoundingSource(announcement: announcement)
+    let (peer, other) = (hello.sender, hello.source)
     guard let reason = folder.identity.source.conflict(of: node, with: other, of: peer) else {
       return nil
     }
@@ -35,8 +34,4 @@ extension ReplicaHost {
     }
     return reason
   }
-}
-
-extension FoundingSource {
-  init(announcement: [UInt8]) { self.init(endOf: announcement.dropLast(AppAnnouncement.byteCount)) }
 }

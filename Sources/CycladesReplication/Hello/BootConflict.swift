@@ -1,7 +1,5 @@
 /// The reason to refuse a peer's boot ID or data folder. The raw values are sent in the refusing hello.
-enum BootConflict: UInt32 {
-  /// The previous process seems to be alive. Not reported to the peer, because it is temporary.
-  case overlapping = 0
+enum BootConflict: UInt8 {
   /// The previous process has stayed alive for too long.
   case duplicate = 1
   /// The data folder has been seen at a later generation.
@@ -10,4 +8,6 @@ enum BootConflict: UInt32 {
   case declaredLost = 3
   /// The node has voted in a cluster of another identity.
   case otherCluster = 4
+  /// A reason of a later release.
+  case unknown = 255
 }

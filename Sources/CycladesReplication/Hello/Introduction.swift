@@ -1,8 +1,4 @@
-import CycladesPaxos
-import CycladesTransport
-
-/// The body of a link's first heartbeat, and of the next one after each change. It belongs to the
-/// handshake, but a hello has no room that earlier releases ignore.
+/// What a host tells a peer of its cluster's identity: first on each link, and again after each change.
 ///
 /// ```
 ///   u8 has voted  u16 size  host name  u16 size  founder folders, as text
