@@ -146,7 +146,7 @@ struct OutputTests {
       try folder.write("out/\(name)", "")
     }
     let part = PartInfo(byteCount: 0, recordCount: 0, digest: 0)
-    #expect(output.clear(keeping: [0: .init(attempt: 0, info: part)]) == [0])
+    #expect(try output.clear(keeping: [0: .init(attempt: 0, info: part)]) == [0])
     #expect(Files.names(in: folder.file("out")) == ["_JOB", "notes", "part-00000"])
   }
 

@@ -122,7 +122,7 @@ struct PhysicalSectorTests {
 
   @Test(
     "a repair writes the damaged sector alone",
-    .enabled(if: Files.exists("/proc/thread-self/io")))
+    .enabled(if: try Files.exists("/proc/thread-self/io")))
   func repairWrites() throws {
     try fixture.write([[(0, 1, 20_000)]])
     try destroy(sector: 8192, of: fixture.segment)
@@ -229,6 +229,6 @@ struct PhysicalSectorTests {
     try SharedFolder.prepare(configuration)
     configuration.directory = SharedFolder.path(configuration.share, in: fixture.path)
     try DataFolder(configuration).close()
-    #expect(Files.exists(fixture.path + "/lost+found"))
+    #expect(try Files.exists(fixture.path + "/lost+found"))
   }
 }

@@ -109,7 +109,7 @@ final class ReplicaWorld {
   private func founders(
     _ configuration: ReplicaConfiguration, _ resolver: NameResolver, _ reactor: Reactor
   ) throws -> [NodeID] {
-    if let known = configuration.knownFounders() { return known }
+    if let known = try configuration.knownFounders() { return known }
     guard configuration.isJoining else { return configuration.founders }
     var found: Result<ReplicaAnnouncement, ReplicationError>?
     FounderDiscovery(

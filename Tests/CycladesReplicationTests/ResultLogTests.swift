@@ -22,9 +22,9 @@ struct ResultLogTests {
       }
     }
     try append([48, AppendFile.windowBytes - 48, 7])
-    #expect(Files.size(of: path) == expected.count)
+    #expect(try Files.size(of: path) == expected.count)
     try append([48, AppendFile.windowBytes, 9])
-    #expect(Files.size(of: path) == expected.count)
+    #expect(try Files.size(of: path) == expected.count)
   }
 
   @Test("a file system that copies on write is mapped only while it has space")
@@ -43,7 +43,7 @@ struct ResultLogTests {
       file.noteSpace(isShort: isShort)
       try file.append(bytes.rawSpan)
       expected += bytes
-      #expect(Files.size(of: path) == fileSize)
+      #expect(try Files.size(of: path) == fileSize)
     }
     let isWritten = try Files.contents(of: path).starts(with: expected)
     #expect(isWritten)

@@ -12,7 +12,7 @@ struct AssumedShards {
   /// Asks the other founders for the number; `nil` if they tell it, or nothing has to be assumed.
   init?(resolving configuration: inout StoreServerConfiguration, logger: Logger) async throws {
     guard configuration.hasAutomaticShards, !configuration.isJoining,
-      configuration.founders.count > 1, configuration.hasBlankFolder
+      configuration.founders.count > 1, try configuration.hasBlankFolder
     else { return nil }
     configuration.refitsBlankFolder = true
     if try await configuration.adoptShardsOfPeers(logger: logger) { return nil }
@@ -23,7 +23,9 @@ struct AssumedShards {
   /// Keeps asking until the node takes part in a group. If a founder tells another number, it stops
   /// the server and returns true.
   func stopIfWrong(_ server: StoreServer) async -> Bool {
-    while (try? await Task.sleep(for: Self.interval)) != nil, configuration.hasBlankFolder {
+    while (try? await Task.sleep(for: Self.interval)) != nil {
+      guard let isBlank = try? configuration.hasBlankFolder else { continue }
+      guard isBlank else { break }
       var actual = configuration
       guard (try? await actual.adoptShardsOfPeers(logger: logger)) == true else { continue }
       guard

@@ -31,11 +31,18 @@ struct JoinedCluster: Codable, Equatable {
 
   /// Reads what `save` wrote.
   init(savedIn folder: String) throws(CommandFailure) {
-    let copies = Self.fileNames.compactMap { name in
-      let data = FileManager.default.contents(atPath: "\(folder)/\(name)") ?? Data()
-      return try? JSONDecoder().decode(JoinedCluster.self, from: data)
+    var failure: (any Error)?
+    let copies = Self.fileNames.compactMap { name -> JoinedCluster? in
+      do {
+        let bytes = try Files.ifPresent(Files.contents(of: "\(folder)/\(name)")) ?? []
+        return try? JSONDecoder().decode(JoinedCluster.self, from: Data(bytes))
+      } catch {
+        failure = error
+        return nil
+      }
     }
     guard let saved = copies.first else {
+      if let failure { throw CommandFailure("\(failure)") }
       throw CommandFailure(
         "\(folder) is not the data folder of a node that joined a cluster. Check --data, or "
           + "omit --join for a founding node")

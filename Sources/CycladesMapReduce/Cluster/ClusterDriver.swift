@@ -143,7 +143,7 @@ final class ClusterDriver {
     // Clear the folder only once, to keep the parts received under an earlier coordinator. Parts
     // seen since this process started cannot have suffered a power cut.
     let there =
-      isCleared
+      try isCleared
       ? Set(folder.files(of: committed, areSynced: true).keys)
       : folder.clear(keeping: committed, areSynced: spec.setup.syncs)
     isCleared = true

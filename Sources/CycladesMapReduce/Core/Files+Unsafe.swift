@@ -59,6 +59,17 @@ enum Files {
       byteCount: Int(info.st_size), identity: FileIdentity(info))
   }
 
+  /// The result of `status`, `realPath` or `names` for a path; nil only if the path does not exist.
+  /// Any other failure throws, because it says nothing about what is there.
+  static func ifPresent<Value>(
+    _ call: (String) -> Value?, _ path: String, _ code: MapReduceError.Code,
+    ignoring ignored: Int32 = ENOENT
+  ) throws -> Value? {
+    if let value = call(path) { return value }
+    if errno == ENOENT || errno == ENOTDIR || errno == ignored { return nil }
+    throw failed(code, "read", path)
+  }
+
   /// Opens an input file. Throws if it has changed since the job was planned.
   static func openInput(_ path: String, _ planned: FileIdentity) throws -> Int32 {
     let file = unsafe open(path, O_RDONLY | O_CLOEXEC)

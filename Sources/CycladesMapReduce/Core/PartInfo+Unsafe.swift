@@ -14,17 +14,19 @@ struct PartInfo: Hashable, Sendable {
 
   /// Whether the file at `path` is this part. An unsynced file is checked by digest, because a
   /// power cut can preserve its name and size but lose its content.
-  func describes(_ path: String, isSynced: Bool) -> Bool {
-    guard Files.status(path)?.byteCount == byteCount else { return false }
+  func describes(_ path: String, isSynced: Bool) throws -> Bool {
+    guard try Files.ifPresent(Files.status, path, .output)?.byteCount == byteCount else {
+      return false
+    }
     if isSynced { return true }
     guard let found = unsafe cyc_shuffle_digest_create() else { return false }
     defer { unsafe cyc_shuffle_digest_destroy(found) }
-    let isRead: Void? = try? Files.forEachPiece(of: path) { piece in
+    try Files.forEachPiece(of: path) { piece in
       unsafe piece.withUnsafeBufferPointer {
         unsafe cyc_shuffle_digest_update(found, $0.baseAddress, $0.count)
       }
     }
-    return unsafe isRead != nil && cyc_shuffle_digest_value(found) == digest
+    return unsafe cyc_shuffle_digest_value(found) == digest
   }
 }
 

@@ -79,7 +79,8 @@ enum PathPattern {
           : try names(in: folder, of: part, pattern).map { join(folder, $0) }
       }
     }
-    return pattern.hasSuffix("/") ? found.filter { Files.status($0)?.isDirectory == true } : found
+    guard pattern.hasSuffix("/") else { return found }
+    return try found.filter { try Files.ifPresent(Files.status, $0, .input)?.isDirectory == true }
   }
 
   private static func join(_ folder: String, _ name: String) -> String {
@@ -91,13 +92,14 @@ enum PathPattern {
     -> [String]
   {
     guard let status = Files.status(folder.isEmpty ? "." : folder) else {
-      // Listing it reports why it cannot be examined, unless it is a dangling link.
-      return errno == ENOENT && !folder.contains("\u{FFFD}") ? [] : [folder]
+      // Such as a dangling link.
+      if [ENOENT, ENOTDIR].contains(errno) && !folder.contains("\u{FFFD}") { return [] }
+      throw unreadable(folder, pattern)
     }
     guard status.isDirectory, !ancestors.contains(status.identity.file) else { return [] }
     var all = [folder]
     for name in try names(in: folder, of: "*", pattern)
-    where !OutputLayout.isIgnoredInput(name, in: folder.isEmpty ? "." : folder) {
+    where try !OutputLayout.isIgnoredInput(name, in: folder.isEmpty ? "." : folder) {
       all += try tree(join(folder, name), ancestors: ancestors + [status.identity.file], pattern)
     }
     return all
@@ -120,8 +122,12 @@ enum PathPattern {
       if Files.status(join(folder, String(part))) != nil { return [String(part)] }
       if [ENOENT, ENOTDIR].contains(errno) && !folder.contains("\u{FFFD}") { return [] }
     }
+    throw unreadable(folder, pattern)
+  }
+
+  private static func unreadable(_ folder: String, _ pattern: String) -> MapReduceError {
     let reason = Files.reason()
-    throw MapReduceError(
+    return MapReduceError(
       .input, "cannot expand input pattern '\(pattern)': cannot read folder '\(folder)': \(reason)")
   }
 }

@@ -57,7 +57,7 @@ enum InputFiles {
       let folder = cut.map { String(match[..<$0]) } ?? "."
       if folders.insert(folder).inserted { try OutputLayout.checkFinished(in: folder) }
       let name = String(cut.map { match[match.index(after: $0)...] } ?? match[...])
-      return !OutputLayout.isIgnoredInput(name, in: folder)
+      return try !OutputLayout.isIgnoredInput(name, in: folder)
     }
   }
 
@@ -102,7 +102,7 @@ enum InputFiles {
       throw Files.failed(.input, "read input folder", folder)
     }
     let first = files.count
-    for name in names where !OutputLayout.isIgnoredInput(name, in: folder) {
+    for name in names where try !OutputLayout.isIgnoredInput(name, in: folder) {
       let path = folder.hasSuffix("/") ? folder + name : folder + "/" + name
       let status = try status(path)
       if status.isRegular {
@@ -117,7 +117,9 @@ enum InputFiles {
       }
     }
     let log = folder + "/" + SparkStreamLog.folder
-    guard names.contains(SparkStreamLog.folder), let batches = Files.names(in: log) else { return }
+    guard names.contains(SparkStreamLog.folder),
+      let batches = try Files.ifPresent(Files.names, log, .input)
+    else { return }
     let committed = try SparkStreamLog.committed(in: log, batches: batches) {
       try Files.readOutput($0, in: log)
     }

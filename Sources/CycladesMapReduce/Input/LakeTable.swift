@@ -1,3 +1,5 @@
+import Glibc
+
 /// A Delta Lake, Iceberg or Hudi table. Its folder keeps deleted and outdated rows, and only its log
 /// says which are current, so jobs refuse it.
 struct LakeTable {
@@ -25,11 +27,15 @@ struct LakeTable {
   }
 
   /// The table whose root is a local folder.
-  static func at(_ root: String) -> LakeTable? {
-    let format = Format.allCases.first {
-      Files.status(root + $0.rawValue)?.isDirectory == true
-        && ($0 != .iceberg
-          || Files.names(in: root + $0.rawValue)?.contains(where: isIcebergMetadata) == true)
+  static func at(_ root: String) throws -> LakeTable? {
+    // The folders above an input may belong to other users.
+    let format = try Format.allCases.first { format in
+      let log = root + format.rawValue
+      guard try Files.ifPresent(Files.status, log, .input, ignoring: EACCES)?.isDirectory == true
+      else { return false }
+      guard format == .iceberg else { return true }
+      return try Files.ifPresent(Files.names, log, .input, ignoring: EACCES)?
+        .contains(where: isIcebergMetadata) == true
     }
     return format.map { LakeTable(format: $0, root: root) }
   }
@@ -73,10 +79,11 @@ struct LakeTable {
     var byRoot: [String: LakeTable?] = [:]
     var byFolder: [Substring: LakeTable?] = [:]
     var namedFiles: [String: String] = [:]
-    func table(around folder: Substring) -> LakeTable? {
-      guard let path = Files.realPath(folder + ".").map({ $0 + "/" }) else { return nil }
+    func table(around folder: Substring) throws -> LakeTable? {
+      let real = try Files.ifPresent(Files.realPath, folder + ".", .input, ignoring: EACCES)
+      guard let path = real.map({ $0 + "/" }) else { return nil }
       for root in folders(above: path) {
-        let table = byRoot[root, default: at(root)]
+        let table = try byRoot[root] ?? at(root)
         byRoot[root] = .some(table)
         if let table { return table.hasData(at: path) ? table : nil }
       }
@@ -84,7 +91,7 @@ struct LakeTable {
     }
     for file in files where S3Path(file.path) == nil {
       let folder = file.path.lastIndex(of: "/").map { file.path[...$0] } ?? ""
-      let found = byFolder[folder, default: table(around: folder)]
+      let found = try byFolder[folder] ?? table(around: folder)
       byFolder[folder] = .some(found)
       guard let found else { continue }
       let earlier = namedFiles.updateValue(file.path, forKey: found.root)

@@ -9,9 +9,9 @@ protocol JobOutput: AnyObject {
   /// Keeps the attempt that was committed.
   func publish(partition: Int, attempt: Int) throws
   /// Removes everything but the given parts, and returns the partitions of those that are intact.
-  func clear(keeping parts: [Int: CommittedPart], areSynced: Bool) -> Set<Int>
+  func clear(keeping parts: [Int: CommittedPart], areSynced: Bool) throws -> Set<Int>
   /// Returns the path of each given part that is intact.
-  func files(of parts: [Int: CommittedPart], areSynced: Bool) -> [Int: String]
+  func files(of parts: [Int: CommittedPart], areSynced: Bool) throws -> [Int: String]
   /// Commits the output; the job is done when this returns.
   func complete(job: String, arguments: [String], parts: [PartInfo], badRecords: [BadRecord]) throws
   /// Removes everything that the job wrote.

@@ -79,9 +79,10 @@ final class OutputFolder: JobOutput {
   ///
   /// The folder is emptied before the input is read, so it must not contain an input.
   static func check(_ path: String, overwrites: Bool, for inputs: [InputFile]) throws {
-    guard let folder = Files.realPath(path) else { return }
-    let inside = inputs.first {
-      Files.realPath($0.path)?.utf8.starts(with: "\(folder)/".utf8) == true
+    guard let folder = try Files.ifPresent(Files.realPath, path, .output) else { return }
+    let inside = try inputs.first {
+      try Files.ifPresent(Files.realPath, $0.path, .input)?.utf8.starts(with: "\(folder)/".utf8)
+        == true
     }
     if let inside {
       throw MapReduceError(
@@ -89,7 +90,7 @@ final class OutputFolder: JobOutput {
         "input '\(inside.path)' is in the output folder '\(path)', which would be emptied first; "
           + "choose another output folder")
     }
-    let isNew = (try? Files.contents("\(folder)/\(marker)"))?.isEmpty == true
+    let isNew = try Files.ifPresent(Files.status, "\(folder)/\(marker)", .output)?.byteCount == 0
     _ = try names(in: path, isNew: isNew, overwrites: overwrites)
   }
 
@@ -152,12 +153,10 @@ final class OutputFolder: JobOutput {
       }
       // A job that just finished may have unlinked the marker after it was opened here.
       var (locked, named) = (stat(), stat())
-      if unsafe fstat(file, &locked) == 0 && stat("\(path)/\(marker)", &named) == 0
-        && locked.st_ino == named.st_ino
-      {
-        return file
-      }
-      close(file)
+      let isNamed = unsafe fstat(file, &locked) == 0 && stat("\(path)/\(marker)", &named) == 0
+      if isNamed, locked.st_ino == named.st_ino { return file }
+      defer { close(file) }
+      if !isNamed, errno != ENOENT, errno != ESTALE { throw Files.failed(.output, "lock", path) }
     }
   }
 
@@ -169,11 +168,11 @@ final class OutputFolder: JobOutput {
   ///   - parts: The committed parts to keep.
   ///   - areSynced: Whether they were fsynced before they were committed.
   /// - Returns: The partitions whose part was found.
-  func clear(keeping parts: [Int: CommittedPart], areSynced: Bool = true) -> Set<Int> {
-    let found = files(of: parts, areSynced: areSynced)
+  func clear(keeping parts: [Int: CommittedPart], areSynced: Bool = true) throws -> Set<Int> {
+    let found = try files(of: parts, areSynced: areSynced)
     let kept = Set(found.values.map { String($0.dropFirst(path.count + 1)) })
       .union([OutputFolder.marker])
-    for name in [OutputFolder.success] + (Files.names(in: path) ?? [])
+    for name in [OutputFolder.success] + (try OutputFolder.list(path))
     where OutputLayout.isOurs(name) && !kept.contains(name) {
       unsafe unlink("\(path)/\(name)")
     }
@@ -181,12 +180,12 @@ final class OutputFolder: JobOutput {
   }
 
   /// Returns the path, temporary or final, of each given part that is intact.
-  func files(of parts: [Int: CommittedPart], areSynced: Bool) -> [Int: String] {
+  func files(of parts: [Int: CommittedPart], areSynced: Bool) throws -> [Int: String] {
     var found: [Int: String] = [:]
     for (partition, part) in parts {
-      found[partition] = [
+      found[partition] = try [
         temporaryPath(partition: partition, attempt: part.attempt), finalPath(partition: partition),
-      ].first { part.info.describes($0, isSynced: areSynced) }
+      ].first { try part.info.describes($0, isSynced: areSynced) }
     }
     return found
   }
@@ -205,7 +204,7 @@ final class OutputFolder: JobOutput {
     let from = temporaryPath(partition: partition, attempt: attempt)
     let to = finalPath(partition: partition)
     // The previous coordinator may already have renamed it.
-    if Files.status(from) == nil && Files.status(to) != nil { return }
+    if try Files.ifPresent(Files.status, from, .output) == nil, Files.status(to) != nil { return }
     guard unsafe rename(from, to) == 0 else {
       throw Files.failed(.output, "rename", from)
     }
@@ -244,12 +243,18 @@ final class OutputFolder: JobOutput {
   /// Lists the folder, or throws if it cannot be claimed. `isNew` says that the marker is empty: it
   /// was just created, or its job died before writing it.
   private static func names(in path: String, isNew: Bool, overwrites: Bool) throws -> [String] {
-    guard let all = Files.names(in: path) else {
-      throw Files.failed(.output, "use output folder", path)
+    let names = try list(path).filter {
+      ($0 != marker || !isNew) && $0 != OutputLayout.lostAndFound
     }
-    let names = all.filter { ($0 != marker || !isNew) && $0 != OutputLayout.lostAndFound }
     try OutputLayout.checkClaim(path, names, overwrites: overwrites) {
-      OutputLayout.hasSignature("\(path)/\($0)")
+      try OutputLayout.hasSignature("\(path)/\($0)")
+    }
+    return names
+  }
+
+  private static func list(_ path: String) throws -> [String] {
+    guard let names = Files.names(in: path) else {
+      throw Files.failed(.output, "use output folder", path)
     }
     return names
   }

@@ -90,7 +90,7 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
   /// period.
   private func begin(_ record: JobRecord) throws {
     var record = record
-    let there = folder.clear(keeping: record.parts, areSynced: spec.setup.syncs)
+    let there = try folder.clear(keeping: record.parts, areSynced: spec.setup.syncs)
     // Redo any part that was deleted, or damaged by a power cut.
     if !spec.setup.goesIntoStore {
       record.parts = record.parts.filter { there.contains($0.key) }

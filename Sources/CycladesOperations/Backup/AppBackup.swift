@@ -72,12 +72,12 @@ package struct AppBackup: Sendable {
   /// Reads the manifest, and checks the sizes of the files.
   package init(_ directory: BackupDirectory) throws(ReplicationError) {
     self.directory = directory
-    _ = try Files.names(in: directory.path)
-    guard directory.has(BackupDirectory.appManifest) else {
+    let names = try Files.names(in: directory.path)
+    guard names.contains(BackupDirectory.appManifest) else {
       let problem =
-        directory.has(BackupDirectory.serverManifest)
+        names.contains(BackupDirectory.serverManifest)
         ? "is a backup of the server, not of an app. Use `cyclades restore` for it"
-        : directory.has(BackupDirectory.archiveHeader)
+        : names.contains(BackupDirectory.archiveHeader)
           ? "is an archive. Make a backup of it with `ActorCluster.makeBackup`"
           : "is not a complete backup: it has no manifest. Check the path, or use another backup"
       throw ReplicationError(.foreignFolder, "\(directory.name) \(problem)")

@@ -29,7 +29,7 @@ package struct AppRestore: Sendable {
   /// - Parameter check: Makes the `FoundingCheck` of a configuration.
   package func run(
     _ host: HostConfiguration, reactor: ReactorConfiguration, logger: Logger,
-    check: (HostConfiguration) -> FoundingCheck?
+    check: (HostConfiguration) throws -> FoundingCheck?
   ) async throws {
     func mustJoin(as source: FoundingSource) async throws -> Bool {
       var host = host
@@ -69,7 +69,7 @@ package struct AppRestore: Sendable {
 
   /// Like `run` without asking the peers, for a simulation.
   package func seed(_ host: HostConfiguration) throws {
-    if SeededFolder.isInUse(host.directory) || host.isJoining { return }
+    if try SeededFolder.isInUse(host.directory) || host.isJoining { return }
     try stage(AppBackup(path: path), for: host) { _ in }.commit()
   }
 

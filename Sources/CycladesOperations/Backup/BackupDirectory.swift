@@ -50,7 +50,7 @@ package struct BackupDirectory: Sendable {
   /// Creates the folder, which must be new or empty.
   package static func make(_ path: String) throws(ReplicationError) -> BackupDirectory {
     var directory = BackupDirectory(path: path)
-    directory.isNew = (try? Files.names(in: path)) == nil
+    directory.isNew = try Files.identity(ofFolder: path) == nil
     let names: [String]
     do {
       try Files.makeFolder(path)
@@ -67,12 +67,16 @@ package struct BackupDirectory: Sendable {
       .foreignFolder, "the folder \(path) is not empty. Choose a new or empty one for the backup")
   }
 
-  package func has(_ file: String) -> Bool { (try? Files.names(in: path))?.contains(file) == true }
+  package func has(_ file: String) throws(ReplicationError) -> Bool {
+    try Files.ifPresent(Files.names(in: path))?.contains(file) == true
+  }
 
   /// Removes the files of an unfinished backup.
   package func discard() {
-    if [Self.serverManifest, Self.appManifest, Self.archiveHeader].contains(where: has) { return }
-    for file in (try? Files.names(in: path)) ?? [] { try? Files.remove("\(path)/\(file)") }
+    guard let files = try? Files.names(in: path),
+      ![Self.serverManifest, Self.appManifest, Self.archiveHeader].contains(where: files.contains)
+    else { return }
+    for file in files { try? Files.remove("\(path)/\(file)") }
     if isNew { try? Files.removeTree(path) }
   }
 
@@ -145,8 +149,11 @@ package struct BackupDirectory: Sendable {
     {
       self.expected = expected
       name = "\(directory.name)/\(fileName(shard))"
-      descriptor = (try? Files.open("\(directory.path)/\(fileName(shard))", O_RDONLY)) ?? -1
-      if descriptor < 0, directory.has(fileName(shard)) {
+      do {
+        let path = "\(directory.path)/\(fileName(shard))"
+        descriptor = try Files.ifPresent(Files.open(path, O_RDONLY)) ?? -1
+      } catch {
+        guard Files.isCaused(error, by: EACCES) else { throw error }
         throw ReplicationError(.ioFailed, "cannot read \(name). Check its permissions")
       }
       guard descriptor >= 0, lseek(descriptor, 0, SEEK_END) == expected.byteCount else {

@@ -12,7 +12,7 @@ extension ReplicatedConfiguration {
   package func run(_ restore: AppRestore, layout: (shards: Int, replicationFactor: Int)?)
     async throws(ReplicationError)
   {
-    if SeededFolder.isInUse(directory) {
+    if try SeededFolder.isInUse(directory) {
       return logger.notice("not restoring the backup, because the data folder is not empty")
     }
     try SeededFolder.removeUnfinished(directory)
@@ -30,8 +30,8 @@ extension ReplicatedConfiguration {
     }
     do {
       try await restore.run(host, reactor: resolved.reactor, logger: logger) { host in
-        guard let settings else { return resolved.foundingCheck(host) }
-        return settings.foundingCheck(host, names: peers)
+        guard let settings else { return try resolved.foundingCheck(host) }
+        return try settings.foundingCheck(host, names: peers)
       }
     } catch {
       throw ReplicationError(notDone: "the backup was not restored", because: error)

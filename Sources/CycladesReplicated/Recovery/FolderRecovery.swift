@@ -22,7 +22,7 @@ struct FolderRecovery {
     founders: [NodeID]?, initialState: UInt64
   ) {
     try kind.check(directory)
-    guard let stored = HostConfiguration.stored(in: directory) else {
+    guard let stored = try HostConfiguration.stored(in: directory) else {
       throw ReplicationError(
         .foreignFolder,
         "\(directory) has no data to recover: set `directory` to a survivor's data folder (not done)"

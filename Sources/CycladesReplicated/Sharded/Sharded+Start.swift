@@ -44,7 +44,7 @@ extension Sharded {
       try settings.validate()
       return settings
     }
-    let stored = HostConfiguration.stored(in: configuration.directory)
+    let stored = try HostConfiguration.stored(in: configuration.directory)
     var founders = configuration.founders ?? stored?.founders
     if founders == nil, stored == nil, configuration.isJoining {
       _ = try settings([configuration.node])
@@ -61,7 +61,7 @@ extension Sharded {
       appVersion: configuration.appVersion ?? State.appVersion,
       acceptsChangedResults: configuration.acceptsChangedResults)
     host.app?.holdVersion(configuration.holdsAppVersion)
-    if let check = agreed.foundingCheck(host, names: configuration.peers) {
+    if let check = try agreed.foundingCheck(host, names: configuration.peers) {
       host.isJoining = try await check.mustJoin(reactor: resolved.reactor, logger: logger)
     }
     let replicas = (0..<shards).map { shard in

@@ -51,7 +51,7 @@ package final class SimulatedShardNode<State: ReplicatedState> {
         initial, settings, host,
         addresses: peers.mapValues(\.description), evictionGrace: nil, reactor: reactor,
         resolver: resolver, logger: logger, onFailure: onFailure)
-      guard let check = settings.foundingCheck(host, names: [:]) else {
+      guard let check = try settings.foundingCheck(host, names: [:]) else {
         try node.start()
         return
       }

@@ -28,6 +28,7 @@ package final class ClusterSearch: Endpoint {
   private let startedAt: Instant
   private var reportAt: Instant
   private var listener: Listener?
+  private var incarnation: UInt64 = 0
   /// The hellos of running members that have dialled this node. Its peer list may predate them.
   private var callers: [NodeID: Founding] = [:]
   /// Each lasts for `foundingDelay`, because a reset may hide the next TLS alert.
@@ -60,6 +61,7 @@ package final class ClusterSearch: Endpoint {
   private var proposed: [NodeID] { host.founders?.sorted() ?? [] }
 
   package func start() throws(ReplicationError) {
+    incarnation = try HostConfiguration.incarnation(ofBlank: host.directory) ?? 0
     // Only the first founder can begin without a peer's answer.
     if proposed.first == host.node {
       do {
@@ -102,7 +104,7 @@ package final class ClusterSearch: Endpoint {
     let isLateFounder =
       founders.contains(host.node) && founders.count > 1 && !host.isJoining
       && !FoundingCheck.hasLostFolder(
-        HostConfiguration.incarnation(ofBlank: host.directory) ?? 0, founders: Set(founders),
+        incarnation, founders: Set(founders),
         running: running.filter { $1.placement == peer.placement })
     return Verdict(founders: founders, isJoining: !isLateFounder, announcement: peer.replica)
   }

@@ -21,11 +21,12 @@ package struct FoundingCheck: Sendable {
   ///
   /// - Parameter host: Names the node's whole data folder.
   package init?(_ host: HostConfiguration, names: [NodeID: String], explain: @escaping Explanation)
+    throws(ReplicationError)
   {
     guard !host.isJoining, host.plantedBug != .foundsWithoutAsking,
       host.groups.contains(where: { $0.members.contains(host.node) }),
       Set(host.peers.keys).union(names.keys).count > 1 || !host.mayFound,
-      let incarnation = HostConfiguration.incarnation(ofBlank: host.directory)
+      let incarnation = try HostConfiguration.incarnation(ofBlank: host.directory)
     else { return nil }
     self.host = host
     self.names = names
@@ -182,7 +183,7 @@ extension HostConfiguration {
   package func warnPeersOfOtherFounders(
     names: [NodeID: String], reactor: ReactorConfiguration, logger: Logger
   ) throws(ReplicationError) {
-    guard !isJoining, let stored = Superblock.peek(in: SharedFolder.firstPath(in: directory)),
+    guard !isJoining, let stored = try Superblock.peek(in: SharedFolder.firstPath(in: directory)),
       !stored.isBlank, stored.identity.cluster == cluster,
       stored.identity.placement != DataFolder.placement(of: groups)
     else { return }

@@ -1,25 +1,32 @@
 /// An empty file that marks a group's replica as outvoted in an audit. It exists from the verdict
 /// until the state is replaced, so that a restart in between does not revive the diverged state.
 struct OutvotedMarker {
-  private let folder: String
-  private let path: String
+  private let folder: DataFolder
+  private let name: String
+
+  static let prefix = "outvoted-"
 
   init(group: Int, in folder: DataFolder) {
-    self.folder = folder.path
-    path = "\(folder.path)/outvoted-\(group)"
+    self.folder = folder
+    name = "\(Self.prefix)\(group)"
   }
 
-  var exists: Bool { Files.exists(path) }
+  private var path: String { "\(folder.path)/\(name)" }
+
+  var exists: Bool { folder.outvotedMarkers.contains(name) }
 
   /// Blocks until the marker is durable.
   func create() throws(ReplicationError) {
-    if !exists { try Files.replace(path, in: folder, with: []) }
+    if exists { return }
+    try Files.replace(path, in: folder.path, with: [])
+    folder.outvotedMarkers.insert(name)
   }
 
   /// Blocks until the marker is durably gone.
   func remove() throws(ReplicationError) {
     guard exists else { return }
     try Files.remove(path)
-    try Files.syncFolder(folder)
+    folder.outvotedMarkers.remove(name)
+    try Files.syncFolder(folder.path)
   }
 }

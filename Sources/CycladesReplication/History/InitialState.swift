@@ -24,7 +24,7 @@ struct InitialState {
     self.given = given
     self.isFolderNew = isFolderNew
     path = folder.path + "/initial-state"
-    guard !isFolderNew, Files.exists(path) else { return }
+    guard !isFolderNew, try Files.exists(path) else { return }
     let content = try Files.contents(of: path)
     let state = Array(content.dropFirst(MemoryLayout<UInt64>.size))
     if content.rawSpan.littleEndianInteger(as: UInt64.self) == checksum(of: state) {
@@ -73,9 +73,13 @@ struct InitialState {
 
 extension Files {
   /// Reads a whole file.
-  package static func contents(of path: String) throws(ReplicationError) -> [UInt8] {
+  package static func contents(of path: String, lostPagesMax: Int = 0) throws(ReplicationError)
+    -> [UInt8]
+  {
     let descriptor = try open(path, O_RDONLY)
     defer { close(descriptor) }
-    return try read(descriptor, path, at: 0, count: size(descriptor, path))
+    return try read(
+      descriptor, path, at: 0, count: size(descriptor, path), lostPagesMax: lostPagesMax
+    ).bytes
   }
 }

@@ -49,7 +49,8 @@ final class ResultLog {
     self.logger = logger
     path = folder.path + "/results"
     results = covered.map { _ in [] }
-    let content = try Files.exists(path) ? Files.contents(of: path) : []
+    // A power cut may destroy the sector that was being written.
+    let content = try Files.ifPresent(Files.contents(of: path, lostPagesMax: 1)) ?? []
     var input = ByteReader(content.rawSpan)
     while let record = input.readSpan(byteCount: Self.recordBytes) {
       guard let (group, result) = decode(record), group < covered.count,
@@ -162,7 +163,7 @@ final class ResultLog {
       for result in results[group] { encode(result, group, into: &content) }
     }
     do {
-      if content.byteCount > 0 || Files.size(of: path) > 0 {
+      if try Files.size(of: path) > 0 || content.byteCount > 0 {
         try Files.replace(path, in: folder.path, with: content.bytes)
       }
       file = try AppendFile(path, byteCount: content.byteCount)

@@ -33,7 +33,8 @@ final class Ballast {
     if let kept = try? Files.open(path, O_WRONLY) {
       descriptor = kept
       isKept = true
-      byteCount = Files.size(of: path)
+      // At worst it is filled again.
+      byteCount = (try? Files.size(kept, path)) ?? 0
       // A copy of the folder may have made it sparse.
       _ = reactor.allocate(0..<byteCount, of: kept)
     }

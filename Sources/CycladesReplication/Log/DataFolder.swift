@@ -172,6 +172,8 @@ final class DataFolder {
   private var lock: Int32
   /// Set while a log is open in the folder.
   var ballast: Ballast?
+  /// The names of the files of `OutvotedMarker`, listed once, while a failure can end the start.
+  var outvotedMarkers: Set<String>
 
   var identity: Identity { superblock.content.identity }
 
@@ -188,6 +190,7 @@ final class DataFolder {
     try Files.makeFolder(path)
     if configuration.app != nil { try FolderKind(configuration).check(path) }
     let names = try Files.names(in: path)
+    outvotedMarkers = Set(names.filter { $0.hasPrefix(OutvotedMarker.prefix) })
     let known: Set = [Superblock.name, Superblock.name + ".new", "lock"]
     let isKnown = names.contains(Superblock.name)
     if !isKnown && !names.allSatisfy({ known.contains($0) }) {
@@ -236,10 +239,12 @@ final class DataFolder {
 
   /// Bytes in the log and the snapshots, which a start reads.
   func byteCount() throws(ReplicationError) -> Int {
-    try Files.names(in: path).filter {
-      LogSegment.spareNumber($0) == nil && !$0.hasPrefix("run-") && $0 != Ballast.name
+    var total = 0
+    for name in try Files.names(in: path)
+    where LogSegment.spareNumber(name) == nil && !name.hasPrefix("run-") && name != Ballast.name {
+      total += try Files.size(of: "\(path)/\(name)")
     }
-    .reduce(0) { $0 + Files.size(of: "\(path)/\($1)") }
+    return total
   }
 
   /// Records a new boot durably, which raises the folder's generation above that of all its copies.
@@ -308,7 +313,7 @@ final class DataFolder {
 
   /// Gives a folder that has never taken part in a group the groups of another configuration.
   private static func refit(_ configuration: HostConfiguration) throws(ReplicationError) {
-    guard let content = Superblock.peek(in: configuration.directory), content.isBlank else {
+    guard let content = try Superblock.peek(in: configuration.directory), content.isBlank else {
       return
     }
     let old = content.identity

@@ -10,15 +10,39 @@ package enum Files {
     return ReplicationError(.ioFailed, "cannot \(what) \(path): \(reason)")
   }
 
-  /// Whether a ``failure(_:_:_:)`` says that the disk or a quota is full.
+  /// The failure of a start on sectors that the disk does not return, and that no parity or copy
+  /// restores. The fault may pass, so their content is not given up.
+  static func unreadable(_ path: String) -> ReplicationError {
+    ReplicationError(
+      .ioFailed,
+      failure("read", path, EIO).message + " (nothing was discarded). Start again once the disk "
+        + "works. If the sectors are lost, start with an empty folder to resync from other replicas, "
+        + "or else with a copy of the folder that has zeros in their place, as ddrescue makes")
+  }
+
+  /// Whether a ``failure(_:_:_:)`` has one of these `errno` values.
+  package static func isCaused(_ error: ReplicationError, by codes: Int32...) -> Bool {
+    codes.contains { error.message.hasSuffix(unsafe String(cString: strerror($0))) }
+  }
+
+  /// Whether it says that the disk or a quota is full.
   package static func isOutOfSpace(_ error: ReplicationError) -> Bool {
-    [ENOSPC, EDQUOT].contains { error.message.hasSuffix(unsafe String(cString: strerror($0))) }
+    isCaused(error, by: ENOSPC, EDQUOT)
   }
 
   /// Whether it says that the process or the system is out of descriptors or memory.
   static func isOutOfResources(_ error: ReplicationError) -> Bool {
-    [EMFILE, ENFILE, ENOMEM].contains {
-      error.message.hasSuffix(unsafe String(cString: strerror($0)))
+    isCaused(error, by: EMFILE, ENFILE, ENOMEM)
+  }
+
+  /// The result of a call on a path; `nil` if the path does not exist. Any other failure throws,
+  /// because it says nothing about what is there.
+  package static func ifPresent<Value>(_ call: @autoclosure () throws(ReplicationError) -> Value)
+    throws(ReplicationError) -> Value?
+  {
+    do { return try call() } catch {
+      guard isCaused(error, by: ENOENT, ENOTDIR) else { throw error }
+      return nil
     }
   }
 
@@ -45,9 +69,26 @@ package enum Files {
   }
 
   /// The size of a file that may be gone; 0 then.
-  static func size(of path: String) -> Int {
+  static func size(of path: String) throws(ReplicationError) -> Int {
+    Int(try ifPresent(status(of: path))?.st_size ?? 0)
+  }
+
+  static func exists(_ path: String) throws(ReplicationError) -> Bool {
+    try ifPresent(status(of: path)) != nil
+  }
+
+  /// The device and inode of a folder, following symbolic links; `nil` if `path` is not a folder.
+  package static func identity(ofFolder path: String) throws(ReplicationError) -> [UInt64]? {
+    guard let status = try ifPresent(status(of: path)), status.st_mode & S_IFMT == S_IFDIR else {
+      return nil
+    }
+    return [UInt64(status.st_dev), UInt64(status.st_ino)]
+  }
+
+  private static func status(of path: String) throws(ReplicationError) -> stat {
     var status = stat()
-    return unsafe stat(path, &status) == 0 ? Int(status.st_size) : 0
+    if unsafe stat(path, &status) != 0 { throw failure("stat", path) }
+    return status
   }
 
   /// The free and total bytes of a folder's file system; `nil` if they are unavailable.
@@ -72,7 +113,7 @@ package enum Files {
     guard code == EEXIST else { throw failure("create folder", path, code) }
     // An empty folder may be just as new. Its parent need not be ours to sync, as above a mount
     // point.
-    if (try? names(in: path))?.isEmpty == true { try? syncParent(of: path) }
+    if (try? names(in: path))?.isEmpty != false { try? syncParent(of: path) }
   }
 
   /// Makes a new folder's name durable. An fsync of the folder itself does not guarantee that.
@@ -80,7 +121,8 @@ package enum Files {
     let parent = path + "/.."
     // A parent without read permission cannot be opened; syncing the folder is the closest there
     // is.
-    try syncFolder(unsafe access(parent, R_OK) == 0 ? parent : path)
+    let isDenied = unsafe access(parent, R_OK) != 0 && errno == EACCES
+    try syncFolder(isDenied ? path : parent)
   }
 
   /// The names in a folder, sorted, without `.`, `..` and `lost+found`.
@@ -88,7 +130,10 @@ package enum Files {
     guard let folder = unsafe opendir(path) else { throw failure("list folder", path) }
     defer { _ = unsafe closedir(folder) }
     var names: [String] = []
-    while let entry = unsafe readdir(folder) {
+    while true {
+      // Only `errno` distinguishes the end of the folder from an error.
+      errno = 0
+      guard let entry = unsafe readdir(folder) else { break }
       let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) { pointer in
         unsafe pointer.withMemoryRebound(to: CChar.self, capacity: 256) {
           unsafe String(cString: $0)
@@ -96,10 +141,9 @@ package enum Files {
       }
       if name != "." && name != ".." && name != lostAndFound { names.append(name) }
     }
+    guard errno == 0 else { throw failure("list folder", path) }
     return names.sorted()
   }
-
-  static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
 
   package static func remove(_ path: String) throws(ReplicationError) {
     if unsafe unlink(path) != 0 { throw failure("remove", path) }
@@ -155,14 +199,44 @@ package enum Files {
   package static func read(
     _ descriptor: Int32, _ path: String, at offset: Int, count: Int
   ) throws(ReplicationError) -> [UInt8] {
+    try read(descriptor, path, at: offset, count: count, lostPagesMax: 0).bytes
+  }
+
+  /// Like `read`, but with zeros for the pages that the disk does not return. Only for bytes whose
+  /// checksums detect that, and which parity or a copy can restore.
+  static func salvage(
+    _ descriptor: Int32, _ path: String, at offset: Int, count: Int
+  ) throws(ReplicationError) -> [UInt8] {
+    try read(descriptor, path, at: offset, count: count, lostPagesMax: .max).bytes
+  }
+
+  /// Salvages at most `lostPagesMax` pages, and throws at the next.
+  static func read(
+    _ descriptor: Int32, _ path: String, at offset: Int, count: Int, lostPagesMax: Int
+  ) throws(ReplicationError) -> (bytes: [UInt8], isWhole: Bool) {
     var failed: Int32 = 0
+    var allowance = lostPagesMax
     let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
       filled = unsafe readFully(
-        descriptor, UnsafeMutableRawBufferPointer(buffer), at: offset, failed: &failed)
+        descriptor, UnsafeMutableRawBufferPointer(buffer), at: offset, lostPagesLeft: &allowance,
+        failed: &failed)
     }
     if failed != 0 { throw failure("read", path, failed) }
-    return bytes
+    return (bytes, allowance == lostPagesMax)
   }
+
+  /// Throws `unreadable` unless the disk returns every page of a file.
+  static func requireReadable(_ path: String) throws(ReplicationError) {
+    let descriptor = try open(path, O_RDONLY)
+    defer { close(descriptor) }
+    for start in stride(from: 0, to: try size(descriptor, path), by: chunkBytes) {
+      do { _ = try read(descriptor, path, at: start, count: chunkBytes) } catch {
+        throw isCaused(error, by: EIO) ? unreadable(path) : error
+      }
+    }
+  }
+
+  private static let chunkBytes = 1 << 20
 
   /// Overwrites bytes of a file; durable after a `sync`.
   package static func write(
@@ -181,13 +255,14 @@ package enum Files {
   ) throws(ReplicationError) {
     let end = offset + bytes.count
     for start in stride(from: offset - offset % pageBytes, to: end, by: pageBytes) {
-      let stored = try read(descriptor, path, at: start, count: pageBytes)
+      let (stored, isWhole) = try read(
+        descriptor, path, at: start, count: pageBytes, lostPagesMax: 1)
       let (from, to) = (max(start, offset), min(start + pageBytes, end))
       // A full disk may have truncated the file within the restored range.
       var page = stored + [UInt8](repeating: 0, count: max(0, to - start - stored.count))
       page.replaceSubrange(from - start..<to - start, with: bytes[from - offset..<to - offset])
       let order = unsafe memcmp(page, stored, stored.count)
-      if order != 0 || page.count > stored.count {
+      if order != 0 || page.count > stored.count || !isWhole {
         try write(page, to: descriptor, path, at: start)
       }
     }
@@ -226,17 +301,20 @@ package enum Files {
   /// Fills `target` from `offset`; returns the bytes read, short at the end of the file or on an
   /// error, which is left in `failed`.
   ///
-  /// An unreadable page is filled with zeros, which checksums detect like any other damage.
+  /// While `lostPagesLeft` lasts, a page that fails twice is filled with zeros.
   static func readFully(
     _ descriptor: Int32, _ target: UnsafeMutableRawBufferPointer, at offset: Int,
-    failed: inout Int32
+    lostPagesLeft: inout Int, failed: inout Int32
   ) -> Int {
     var done = 0
+    var retriedAt = -1
     while done < target.count {
       let got = unsafe pread(
         descriptor, target.baseAddress! + done, target.count - done, off_t(offset + done))
       if got < 0 && errno == EINTR { continue }
-      if got < 0 && errno == EIO {
+      if got < 0 && errno == EIO && lostPagesLeft > 0 {
+        if exchange(&retriedAt, with: done) != done { continue }
+        lostPagesLeft -= 1
         let rest = min(target.count - done, pageBytes - (offset + done) % pageBytes)
         unsafe memset(target.baseAddress! + done, 0, rest)
         done += rest
@@ -269,7 +347,6 @@ package enum Files {
     let source = try open(path, O_RDONLY)
     defer { close(source) }
     try replace(path, in: folder) { file, name throws(ReplicationError) in
-      let chunkBytes = 1 << 20
       for start in stride(from: 0, to: offset, by: chunkBytes) {
         let chunk = try read(source, path, at: start, count: min(chunkBytes, offset - start))
         try write(chunk, to: file, name, at: start)

@@ -8,12 +8,12 @@ package enum FolderKind {
   }
 
   /// `nil` if the folder is new or does not tell, as that of a `Replica`.
-  private init?(of directory: String) {
-    let path = SharedFolder.firstPath(in: directory)
-    guard let content = Superblock.peek(in: path) else { return nil }
+  private init?(of directory: String) throws(ReplicationError) {
+    let path = try SharedFolder.firstPath(in: directory)
+    guard let content = try Superblock.peek(in: path) else { return nil }
     if content.groups.count > 1 {
       self = content.identity.founders == nil ? .server : .sharded
-    } else if Files.exists(path + "/initial-state") {
+    } else if try Files.exists(path + "/initial-state") {
       self = .replicated
     } else {
       return nil
@@ -22,7 +22,7 @@ package enum FolderKind {
 
   /// Throws if a folder is of another kind.
   package func check(_ directory: String) throws(ReplicationError) {
-    guard let found = FolderKind(of: directory), found != self else { return }
+    guard let found = try FolderKind(of: directory), found != self else { return }
     let content =
       switch found {
       case .server: "the data of the Cyclades server"

@@ -59,10 +59,12 @@ extension LogSegment {
     var failed: Int32 = 0
     let count = Int(location.byteCount)
     var got = 0
+    // The caller verifies the frame.
+    var lostPagesLeft = Int.max
     unsafe buffer.appendUnsafe(atMost: count) { target in
       unsafe got = Files.readFully(
         descriptor, UnsafeMutableRawBufferPointer(start: target, count: count),
-        at: Int(location.offset), failed: &failed)
+        at: Int(location.offset), lostPagesLeft: &lostPagesLeft, failed: &failed)
       return got
     }
     if got != count { throw Files.failure("read", path, failed == 0 ? EIO : failed) }

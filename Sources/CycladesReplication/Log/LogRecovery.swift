@@ -56,6 +56,8 @@ struct RecoveredLog {
 ///   first record after a snapshot may skip slots, if their records follow later.
 /// - A hole cannot be logged again, so it outlives the damaged segment in the superblock: slots
 ///   missing from `GroupMark.firstHole` on are still unknown, and do not indicate a lost snapshot.
+/// - One page that the disk does not return hides no write, because each has its parity. More
+///   may, and the fault may pass, so recovery fails before it discards anything.
 /// - A promise is in the superblock before it is sent, so no damage here loses one.
 /// - Recovery is idempotent: repairs restore the original bytes, and the tail is truncated last.
 struct LogRecovery {
@@ -66,7 +68,8 @@ struct LogRecovery {
   private var generation: UInt64?
   /// Bytes after the last write in which no record was found.
   private var skipped = 0
-  private var hasRepaired = false
+  /// The writes that were restored from their parity, by segment number.
+  private var repaired: [UInt32: [Range<Int>]] = [:]
   private let mark: LogPosition
   /// The slot of each group's snapshot, 0 for none.
   private let snapshots: [Slot]
@@ -126,7 +129,8 @@ struct LogRecovery {
       }
     }
     result.generation = max(generation ?? 0, mark.generation)
-    if hasRepaired { try syncAll() }
+    if !repaired.isEmpty { try syncAll() }
+    try requireReadable(files)
     if used + 1 < result.segments.count { try dropSegments(after: used) }
     finishGroups()
     if let last = files.prefix(used + 1).last { try wipeTail(last) }
@@ -190,7 +194,7 @@ struct LogRecovery {
         return true
       }
       try Files.repair(result.segments[position].descriptor, file.path, with: copy, at: write.start)
-      hasRepaired = true
+      repaired[file.number, default: []].append(write.start..<write.start + write.byteCount)
       image = copy
     }
     var offset = 0
@@ -355,6 +359,15 @@ struct LogRecovery {
   }
 
   // MARK: Damage
+
+  private func requireReadable(_ files: [MappedFile]) throws(ReplicationError) {
+    var count = 0
+    for file in files {
+      let restored = repaired[file.number] ?? []
+      count += file.lostPages.count { page in !restored.contains { $0.contains(page) } }
+      if count > 1 { throw Files.unreadable(file.path) }
+    }
+  }
 
   /// Handles unreadable bytes before a position, which may have held records of any group.
   private mutating func lose(bytes: Int, from segment: UInt32, _ offset: Int) {

@@ -31,6 +31,8 @@ struct LogWrite {
   private let start: UnsafeRawPointer
   /// Every page up to this offset is safe to access.
   private var readable = 0
+  /// The offsets of the pages that the disk has not returned, and that read as zeros.
+  private(set) var lostPages: [Int] = []
   private let log: UInt64
   private let cluster: UInt64
 
@@ -78,6 +80,7 @@ struct LogWrite {
         if unsafe madvise(page, pageBytes, Self.populateForReading) != 0 {
           unsafe mmap(
             page, pageBytes, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0)
+          lostPages.append(readable)
         }
         readable += pageBytes
       }

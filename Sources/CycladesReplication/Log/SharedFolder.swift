@@ -19,9 +19,13 @@ package enum SharedFolder {
   }
 
   /// The path of the first host's folder, however many hosts the node has.
-  static func firstPath(in folder: String) -> String {
-    let count = hostCount((try? Files.names(in: folder)) ?? []) ?? 1
-    return path(HostShare(count: max(1, count)), in: folder)
+  static func firstPath(in folder: String) throws(ReplicationError) -> String {
+    path(HostShare(count: try hostCount(in: folder)), in: folder)
+  }
+
+  /// The number of hosts that a node's folder was created for; 1 if it is new.
+  static func hostCount(in folder: String) throws(ReplicationError) -> Int {
+    max(1, hostCount(try Files.ifPresent(Files.names(in: folder)) ?? []) ?? 1)
   }
 
   /// Creates the folders of all hosts unless they exist.
@@ -51,7 +55,7 @@ package enum SharedFolder {
     }
     for index in 0..<count {
       let own = path(HostShare(index: index, count: count), in: folder)
-      guard Files.exists(own + "/" + Superblock.name) else {
+      guard try Files.exists(own + "/" + Superblock.name) else {
         throw ReplicationError(
           .foreignFolder,
           "\(own) is missing or incomplete: start the node with an empty folder to resync it "

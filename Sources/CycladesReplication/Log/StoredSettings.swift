@@ -2,35 +2,40 @@ package import CycladesPaxos
 
 extension HostConfiguration {
   /// What a data folder remembers of the configuration that it was created with; `nil` for a new or
-  /// unreadable folder. The host checks it again once it has locked the folder.
-  package static func stored(in directory: String) -> (founders: [NodeID]?, initialState: UInt64)? {
-    Superblock.peek(in: SharedFolder.firstPath(in: directory))
+  /// corrupt folder. The host checks it again once it has locked the folder.
+  package static func stored(in directory: String) throws(ReplicationError) -> (
+    founders: [NodeID]?, initialState: UInt64
+  )? {
+    try Superblock.peek(in: SharedFolder.firstPath(in: directory))
       .map { ($0.identity.founders, $0.identity.initialState) }
   }
 
   /// The number of groups with which a data folder was created, and its `initialState`.
-  package static func storedGroups(in directory: String, reactors: Int) -> (
-    count: Int, initialState: UInt64
-  )? {
-    Superblock.peek(in: SharedFolder.path(HostShare(count: reactors), in: directory)).map {
+  package static func storedGroups(in directory: String, reactors: Int) throws(ReplicationError)
+    -> (
+      count: Int, initialState: UInt64
+    )?
+  {
+    try Superblock.peek(in: SharedFolder.path(HostShare(count: reactors), in: directory)).map {
       ($0.groups.count - $0.added.count, $0.identity.initialState)
     }
   }
 
   /// The incarnation of a folder that `isBlank`, or 0 if it is new; otherwise `nil`.
-  package static func incarnation(ofBlank directory: String) -> UInt64? {
-    let count = max(1, SharedFolder.hostCount((try? Files.names(in: directory)) ?? []) ?? 1)
-    guard isBlank(directory, reactors: count) else { return nil }
+  package static func incarnation(ofBlank directory: String) throws(ReplicationError) -> UInt64? {
+    let count = try SharedFolder.hostCount(in: directory)
+    guard try isBlank(directory, reactors: count) else { return nil }
     let first = SharedFolder.path(HostShare(count: count), in: directory)
-    return Superblock.peek(in: first)?.identity.incarnation ?? 0
+    return try Superblock.peek(in: first)?.identity.incarnation ?? 0
   }
 
   /// Whether a data folder is new, or has never taken part in a group.
-  package static func isBlank(_ directory: String, reactors: Int) -> Bool {
-    (0..<reactors).allSatisfy { index in
+  package static func isBlank(_ directory: String, reactors: Int) throws(ReplicationError) -> Bool {
+    for index in 0..<reactors {
       let path = SharedFolder.path(HostShare(index: index, count: reactors), in: directory)
-      return Superblock.peek(in: path)?.isBlank ?? true
+      if try Superblock.peek(in: path)?.isBlank == false { return false }
     }
+    return true
   }
 }
 
@@ -39,9 +44,9 @@ extension ReplicaConfiguration {
   private static let candidatesMax = 16
 
   /// The founders that are set or that the data folder remembers; `nil` if there are none.
-  func knownFounders() -> [NodeID]? {
+  func knownFounders() throws(ReplicationError) -> [NodeID]? {
     if let givenFounders { return givenFounders }
-    guard let content = Superblock.peek(in: directory), !content.isUnused else { return nil }
+    guard let content = try Superblock.peek(in: directory), !content.isUnused else { return nil }
     let identity = content.identity
     if let founders = identity.founders { return founders }
     // Release 0.1.0 stored only a digest.

@@ -154,16 +154,33 @@ final class Superblock: FileCompletion {
     try replaceFile()
   }
 
-  /// The newest content in a folder, without locking or changing it; `nil` if none is readable.
-  static func peek(in folder: String) -> Content? {
+  /// The newest content in a folder, without locking or changing it; `nil` if the folder has no
+  /// superblock, or no intact copy, which `open` refuses.
+  static func peek(in folder: String) throws(ReplicationError) -> Content? {
     let path = folder + "/" + name
-    guard let descriptor = try? Files.open(path, O_RDONLY) else { return nil }
+    guard let descriptor = try Files.ifPresent(Files.open(path, O_RDONLY)) else { return nil }
     defer { Files.close(descriptor) }
-    let stride = Files.size(of: path) / copies
-    return (0..<copies).compactMap { copy in
-      (try? Files.read(descriptor, path, at: copy * stride, count: stride))
-        .flatMap { read($0, copy)?.content }
-    }.max { $0.sequence < $1.sequence }
+    return try readCopies(descriptor, path, stride: Files.size(descriptor, path) / copies)
+      .compactMap { $0?.content }.max { $0.sequence < $1.sequence }
+  }
+
+  /// Each copy, or `nil` for a damaged one. Throws if the disk returns neither copy of a pair,
+  /// because that pair may have the newest promises.
+  private static func readCopies(_ descriptor: Int32, _ path: String, stride: Int)
+    throws(ReplicationError) -> [(content: Content, checksum: UInt64)?]
+  {
+    var found: [(content: Content, checksum: UInt64)?] = []
+    for pair in 0..<copies / 2 {
+      var unreadableCount = 0
+      for copy in 2 * pair...2 * pair + 1 {
+        let (bytes, isWhole) = try Files.read(
+          descriptor, path, at: copy * stride, count: stride, lostPagesMax: .max)
+        found.append(read(bytes, copy))
+        if found[copy] == nil, !isWhole { unreadableCount += 1 }
+      }
+      if unreadableCount == 2 { throw Files.unreadable(path) }
+    }
+    return found
   }
 
   /// Opens the file, and makes all copies equal to the newest one when any is damaged.
@@ -175,12 +192,8 @@ final class Superblock: FileCompletion {
       // be on the disk before the other pair is overwritten.
       try Files.sync(descriptor, path)
       Files.evictPages(descriptor)
-      let size = max(stride(groups), Files.size(of: path) / copies)
-      var found: [(content: Content, checksum: UInt64)?] = []
-      for copy in 0..<copies {
-        found.append(
-          read(try Files.read(descriptor, path, at: copy * size, count: size), copy))
-      }
+      let size = max(stride(groups), try Files.size(descriptor, path) / copies)
+      let found = try readCopies(descriptor, path, stride: size)
       guard
         let newest = found.compactMap({ $0 }).max(by: { $0.content.sequence < $1.content.sequence })
       else {

@@ -35,29 +35,30 @@ package final class SeededFolder: @unchecked Sendable {
   private static let fanIn = 32
 
   /// Whether a folder has data, or anything else that seeding must not replace.
-  package static func isInUse(_ path: String) -> Bool {
-    let names = (try? Files.names(in: path)) ?? []
+  package static func isInUse(_ path: String) throws(ReplicationError) -> Bool {
+    let names = try Files.ifPresent(Files.names(in: path)) ?? []
     guard let count = SharedFolder.hostCount(names) else {
-      return !isUnfinished(path) && names.contains { $0 != "lock" }
+      return !names.contains(stagingName) && names.contains { $0 != "lock" }
     }
-    return (0..<max(1, count)).contains { index in
+    for index in 0..<max(1, count) {
       let own = SharedFolder.path(HostShare(index: index, count: count), in: path)
-      return Superblock.peek(in: own)?.isUnused != true
+      if try Superblock.peek(in: own)?.isUnused != true { return true }
     }
+    return false
   }
 
   /// Whether a crash has interrupted the seeding of a folder.
-  package static func isUnfinished(_ path: String) -> Bool {
-    let names = (try? Files.names(in: path)) ?? []
+  package static func isUnfinished(_ path: String) throws(ReplicationError) -> Bool {
+    let names = try Files.ifPresent(Files.names(in: path)) ?? []
     return names.contains(stagingName) && SharedFolder.hostCount(names) == nil
   }
 
   /// Removes what an interrupted seeding has left.
   package static func removeUnfinished(_ path: String) throws(ReplicationError) {
-    guard isUnfinished(path) else { return }
+    guard try isUnfinished(path) else { return }
     let lock = try Files.lock(path + "/lock")
     defer { Files.close(lock) }
-    guard isUnfinished(path) else { return }
+    guard try isUnfinished(path) else { return }
     try removeNodeFiles(in: path)
     try Files.removeTree("\(path)/\(stagingName)")
   }
@@ -86,7 +87,7 @@ package final class SeededFolder: @unchecked Sendable {
     }
     try Files.makeFolder(path)
     lock = try Files.lock(path + "/lock")
-    guard !Self.isInUse(path) else {
+    guard try !Self.isInUse(path) else {
       throw ReplicationError(.folderBusy, "another process has started a node in \(path)")
     }
     try Files.removeTree(staging)

@@ -14,11 +14,11 @@ final class RemovalTracker {
   static let explanation =
     "this node was removed from the group and has no state: read at a member, or add it again"
 
-  init(_ host: ReplicaHost, isJoining: Bool) {
+  init(_ host: ReplicaHost, isJoining: Bool) throws(ReplicationError) {
     self.host = host
     path = host.folder.path + "/removed"
     // A joining node expects to be added again.
-    isRemoved = Files.exists(path) && !isJoining
+    isRemoved = try Files.exists(path) && !isJoining
   }
 
   func tick() {
@@ -35,8 +35,8 @@ final class RemovalTracker {
 
   private func set(isRemoved: Bool) {
     self.isRemoved = isRemoved
-    guard Files.exists(path) != isRemoved else { return }
     do {
+      guard try Files.exists(path) != isRemoved else { return }
       try isRemoved ? Files.replace(path, in: host.folder.path, with: []) : Files.remove(path)
     } catch {
       host.logger.warning(

@@ -42,7 +42,7 @@ extension ReplicaConfiguration {
 
   /// The founders to start with: those that are set, remembered, told by a peer, or the default.
   func resolveFounders(logger: Logger) async throws(ReplicationError) -> [NodeID] {
-    if let known = knownFounders() { return known }
+    if let known = try knownFounders() { return known }
     guard isJoining else { return founders }
     let found = try await askPeers(logger: logger).map(\.founders)
     if case .failure(let error) = found, !requiresFounders, !Task.isCancelled {
@@ -58,11 +58,11 @@ extension ReplicaConfiguration {
   func foundingCheck(founders: [NodeID]) throws(ReplicationError) -> FoundingCheck? {
     let host = try host(founders: founders)
     try host.validate()
-    return foundingCheck(host)
+    return try foundingCheck(host)
   }
 
-  package func foundingCheck(_ host: HostConfiguration) -> FoundingCheck? {
-    FoundingCheck(host, names: peerNames) { [node] peer, other in
+  package func foundingCheck(_ host: HostConfiguration) throws(ReplicationError) -> FoundingCheck? {
+    try FoundingCheck(host, names: peerNames) { [node] peer, other in
       Founders.mismatch(host.groups[0].members, of: node, other.replica?.founders, of: peer)
     }
   }
@@ -71,7 +71,7 @@ extension ReplicaConfiguration {
   package func findCluster(
     proposing founders: [NodeID], logger: Logger
   ) async throws(ReplicationError) -> ClusterSearch.Verdict? {
-    guard HostConfiguration.incarnation(ofBlank: directory) != nil else { return nil }
+    guard try HostConfiguration.incarnation(ofBlank: directory) != nil else { return nil }
     let host = try host(founders: founders)
     try host.validate()
     let (verdicts, verdict) = AsyncStream.makeStream(of: ClusterSearch.Verdict.self)

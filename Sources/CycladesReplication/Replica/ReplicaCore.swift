@@ -29,6 +29,8 @@ final class ReplicaCore: BatchDelegate {
     hostConfiguration.isOfReplica = true
     host = try ReplicaHost(hostConfiguration, reactor: reactor, logger: logger) { _ in machine() }
     self.onFailure = onFailure
+    let addsItself = configuration.joinsAutomatically && configuration.peerNames[host.node] != nil
+    removal = try RemovalTracker(host, isJoining: configuration.isJoining || addsItself)
     announce(on: host, hasSeenLeader: false)
     try host.start()
     calls = PendingCalls(host)
@@ -38,7 +40,6 @@ final class ReplicaCore: BatchDelegate {
     if configuration.joinsAutomatically, let address = configuration.peerNames[host.node] {
       addition = SelfAddition(host, changes, address: address)
     }
-    removal = RemovalTracker(host, isJoining: configuration.isJoining || addition != nil)
     tracker = LeadershipTracker(host, feed: feed, removal: removal)
     host.delegate = self
     tick()

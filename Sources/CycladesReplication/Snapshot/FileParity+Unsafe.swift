@@ -76,7 +76,7 @@ struct FileParity {
     add(padding.rawSpan)
     let expected = finish()
     let isSameSize = size == length + expected.count
-    let stored = try Files.read(descriptor, path, at: length, count: expected.count)
+    let stored = try Files.salvage(descriptor, path, at: length, count: expected.count)
     if isSameSize, stored == expected { return false }
     let recorded = try Self.storedLength(descriptor, path, size)
     let isEarlierLayout = unpadded < length && recorded == UInt64(unpadded)
@@ -90,7 +90,7 @@ struct FileParity {
   private static func storedLength(
     _ descriptor: Int32, _ path: String, _ size: Int
   ) throws(ReplicationError) -> UInt64? {
-    let tail = try Files.read(descriptor, path, at: max(0, size - 16), count: 8)
+    let tail = try Files.salvage(descriptor, path, at: max(0, size - 16), count: 8)
     var reader = ByteReader(tail.rawSpan)
     return reader.read(UInt64.self)
   }
@@ -117,19 +117,19 @@ struct FileParity {
     let parityStart = LogEncoding.align(length, 512)
     let endBytes = (blocks + 2) * 8
     guard size - endBytes > parityStart else { return false }
-    let end = try Files.read(descriptor, path, at: size - endBytes, count: endBytes)
+    let end = try Files.salvage(descriptor, path, at: size - endBytes, count: endBytes)
     var checksums: [UInt64] = []
     var reader = ByteReader(end.rawSpan)
     while checksums.count < blocks, let checksum = reader.read(UInt64.self) {
       checksums.append(checksum)
     }
     guard end == Self.end(checksums, length) else { return false }
-    let parity = try Files.read(
+    let parity = try Files.salvage(
       descriptor, path, at: parityStart, count: size - endBytes - parityStart)
     var isRepaired = false
     for first in stride(from: 0, to: blocks, by: stretchBlocks) {
       let start = first * blockBytes
-      let content = try Files.read(
+      let content = try Files.salvage(
         descriptor, path, at: start, count: min(stretchBlocks * blockBytes, length - start))
       guard let repaired = reconstruct(content, first, parity, checksums) else { return false }
       for (block, bytes) in repaired {

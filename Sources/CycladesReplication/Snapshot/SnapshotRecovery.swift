@@ -42,20 +42,26 @@ struct SnapshotRecovery {
   /// an older one is enough.
   ///
   /// - Throws: `foreignFolder` if a snapshot is intact but of another version. It may be the last
-  ///   copy of its data, so nothing must be changed then.
+  ///   copy of its data, so nothing must be changed then. `ioFailed` if the disk does not return what
+  ///   parity cannot restore.
   mutating func load(
     _ group: UInt32, _ makeMachine: () -> any StateMachine
   ) throws(ReplicationError) -> LoadedSnapshot? {
     let slots = files[group] ?? []
     for slot in slots {
       let path = path(group, slot)
-      var restored = try restore(path, group, slot, makeMachine())
-      let isDamaged = restored == nil
-      if isDamaged, try FileParity.repair(path) {
+      var restored: (LoadedSnapshot, FileParity)?
+      do { restored = try restore(path, group, slot, makeMachine()) } catch {
+        guard Files.isCaused(error, by: EIO) else { throw error }
+      }
+      var isRepaired = false
+      if restored == nil {
+        isRepaired = try FileParity.repair(path)
+        if !isRepaired { try Files.requireReadable(path) }
         restored = try restore(path, group, slot, makeMachine())
       }
       if let (loaded, parity) = restored {
-        if renew(parity, of: path) || isDamaged {
+        if renew(parity, of: path) || isRepaired {
           repairedCount += 1
           logger.warning("repaired a corrupt snapshot", metadata: ["path": "\(path)"])
         }

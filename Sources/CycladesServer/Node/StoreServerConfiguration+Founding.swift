@@ -11,10 +11,14 @@ extension StoreServerConfiguration {
   private static let groupsMax = 4096
 
   /// Takes the initial numbers of shards from the data folder, if that exists.
-  package mutating func adoptShardsOfFolder() {
+  package mutating func adoptShardsOfFolder() throws {
     // An app's folder has other numbers there, and is refused when it is opened.
-    guard reactors > 0, (try? FolderKind.server.check(directory)) != nil,
-      let stored = HostConfiguration.storedGroups(in: directory, reactors: reactors),
+    do { try FolderKind.server.check(directory) } catch {
+      if error.code == .foreignFolder { return }
+      throw error
+    }
+    guard reactors > 0,
+      let stored = try HostConfiguration.storedGroups(in: directory, reactors: reactors),
       stored.initialState > 0
     else { return }
     shards = Int(clamping: stored.initialState)
@@ -23,7 +27,7 @@ extension StoreServerConfiguration {
 
   /// Whether the data folder is new, or the node has never taken part in a group.
   package var hasBlankFolder: Bool {
-    reactors > 0 && HostConfiguration.isBlank(directory, reactors: reactors)
+    get throws { try reactors > 0 && HostConfiguration.isBlank(directory, reactors: reactors) }
   }
 
   /// Takes the initial numbers of shards from another founder; false if none that answers knows them.
@@ -47,7 +51,7 @@ extension StoreServerConfiguration {
   mutating func checkFounding(logger: Logger) throws {
     let host = folderConfiguration(try makeShardMap())
     try host.warnPeersOfOtherFounders(names: peerNames, reactor: reactor, logger: logger)
-    let check = FoundingCheck(host, names: peerNames) { [self] peer, founding in
+    let check = try FoundingCheck(host, names: peerNames) { [self] peer, founding in
       let advice = "a node that is not one of its founders needs --join instead of --peers"
       return mismatch(with: founding, of: peer).map { "\($0); \(advice)" } ?? advice
     }

@@ -131,7 +131,7 @@ final class AppWorld: @unchecked Sendable {
     replica.limits.logBytesTarget = 128 << 10
     replica.plantedBug = options.plantedBug
     let check =
-      try sharding(replica).map { $0.foundingCheck($1, names: replica.peerNames) }
+      try sharding(replica).map { try $0.foundingCheck($1, names: replica.peerNames) }
       ?? replica.foundingCheck(founders: founders)
     guard let check else { return try open(replica, reactor) }
     check.mustJoin(reactor: reactor, resolver: resolver(reactor), logger: logger) {

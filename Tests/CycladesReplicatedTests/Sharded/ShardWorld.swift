@@ -129,8 +129,8 @@ final class ShardWorld {
   /// Starts a node that joins automatically, as `findingCluster` does.
   func launch(_ node: NodeID, peers: [NodeID]) throws {
     failures[node] = nil
-    if HostConfiguration.incarnation(ofBlank: "\(folder)/\(node)") == nil {
-      let founders = HostConfiguration.stored(in: "\(folder)/\(node)")!.founders!
+    if try HostConfiguration.incarnation(ofBlank: "\(folder)/\(node)") == nil {
+      let founders = try HostConfiguration.stored(in: "\(folder)/\(node)")!.founders!
       return try start(node, with: settings(founders), launchedWith: peers)
     }
     var (host, reactor, resolver, logger) = try prepare(node, peers: Set(peers))

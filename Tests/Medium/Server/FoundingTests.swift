@@ -26,7 +26,7 @@ extension ServerTests {
       try cluster.start(3)
       await cluster.stop(3)
       var configuration = try #require(assumed)
-      #expect(configuration.hasBlankFolder)
+      #expect(try configuration.hasBlankFolder)
       #expect(try await !configuration.adoptShardsOfPeers(logger: logger))
       for node in [NodeID(1), 2] { try cluster.start(node) }
       #expect(try await configuration.adoptShardsOfPeers(logger: logger))
@@ -38,7 +38,7 @@ extension ServerTests {
       try await cluster.settle()
       await cluster.stop(3)
       // A folder that has been used is never changed.
-      #expect(!configuration.hasBlankFolder)
+      #expect(try !configuration.hasBlankFolder)
       cluster.adjust[3] = { ($0.refitsBlankFolder, $0.shards) = (true, 8) }
       #expect(throws: ServerError.self) { try cluster.start(3) }
       await cluster.stop()

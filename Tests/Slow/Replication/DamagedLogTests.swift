@@ -284,7 +284,7 @@ struct DamagedLogTests {
     #expect(file.find(from: 8192) == nil)
   }
 
-  @Test("where a read fails there are zeros, and what is behind it is read")
+  @Test("a read of an unreadable page fails; a salvage has zeros for it, and reads on")
   func unreadableBytes() throws {
     // Of a file that shows this process's memory nothing can be read where there is none.
     let page = 4096
@@ -300,7 +300,10 @@ struct DamagedLogTests {
     }
     let memory = try Files.open("/proc/self/mem", O_RDONLY)
     defer { Files.close(memory) }
-    let bytes = try Files.read(memory, "memory", at: Int(bitPattern: pages), count: 3 * page)
+    #expect(throws: ReplicationError.self) {
+      try Files.read(memory, "memory", at: Int(bitPattern: pages), count: 3 * page)
+    }
+    let bytes = try Files.salvage(memory, "memory", at: Int(bitPattern: pages), count: 3 * page)
     let expected =
       [UInt8](repeating: 7, count: page) + [UInt8](repeating: 0, count: page)
       + [UInt8](repeating: 7, count: page)

@@ -100,8 +100,8 @@ final class ReleaseCheck: Sendable {
 
   /// Gives the replicas a moment to apply the last writes, if the release is new to a used folder.
   func awaitLastWrites(in directory: String) async {
-    guard options.checksRelease, ReleaseRecord(in: directory, reader.types, options).hasRun == false
-    else { return }
+    let record = try? ReleaseRecord(in: directory, reader.types, options)
+    guard options.checksRelease, record == nil || record?.hasRun == false else { return }
     let (shards, deadline) = (
       await replicas()?.map(\.shard) ?? [], ContinuousClock.now + Self.startWaitMax
     )
@@ -118,7 +118,7 @@ final class ReleaseCheck: Sendable {
   ///
   /// One that has run here may start again whatever a later one has stored, so that it can be rolled back.
   func admit(in directory: String) async throws(ReplicationError) {
-    let record = ReleaseRecord(in: directory, reader.types, options)
+    let record = try ReleaseRecord(in: directory, reader.types, options)
     let hasRun = options.plantedBug == .restartIsRefused ? false : record.hasRun
     var byteCounts: [String: Int] = [:]
     // A node that has stopped meanwhile must not record a release whose sample it has not read.

@@ -12,14 +12,15 @@ struct ReleaseRecord {
 
   private static let countMax = 256
 
-  init(in directory: String, _ types: ActorTypes, _ options: ActorOptions) {
+  init(in directory: String, _ types: ActorTypes, _ options: ActorOptions) throws(ReplicationError)
+  {
     self.directory = directory
     // One program may have the types of several releases.
     let parts = types.all.map { "\($0.name)=\($0.owner)" }.sorted() + options.retiredTypes.sorted()
     let bytes = Array("\(options.appVersion) \(parts)".utf8)
     own = String(
       WireHeader.checksum(ofBody: bytes.rawSpan, cluster: programIdentity).low, radix: 16)
-    known = (try? Files.contents(of: directory + "/releases")).map {
+    known = try Files.ifPresent(Files.contents(of: directory + "/releases")).map {
       String(decoding: $0, as: UTF8.self).split(whereSeparator: \.isNewline).map(String.init)
     }
   }

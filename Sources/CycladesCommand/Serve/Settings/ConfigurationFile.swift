@@ -89,10 +89,10 @@ struct ConfigurationFile {
     do {
       folder = try SettingValue.parse(text, name: "data", isPath: true)
     } catch {
-      guard let misnamed = MisnamedFolder(text: text, intended: nil) else { throw error }
+      guard let misnamed = try MisnamedFolder(text: text, intended: nil) else { throw error }
       throw CommandFailure("\(error). \(misnamed.advice(intended: nil))")
     }
-    guard let misnamed = MisnamedFolder(text: text, intended: folder) else { return folder }
+    guard let misnamed = try MisnamedFolder(text: text, intended: folder) else { return folder }
     throw CommandFailure(misnamed.advice(intended: folder))
   }
 

@@ -1,4 +1,7 @@
+import CycladesReplication
+import CycladesTools
 import FoundationEssentials
+import Glibc
 
 /// A data folder that 0.1.0 created by taking `=`, single quotes or `~` as part of its name.
 ///
@@ -6,18 +9,24 @@ import FoundationEssentials
 struct MisnamedFolder {
   /// The absolute path.
   let path: String
+  private let isIntendedUsed: Bool
 
   /// Finds the folder that a `data` line used to mean.
   ///
   /// - Parameters:
   ///   - text: the line after the setting's name.
   ///   - intended: what the line means now; `nil` if it is refused.
-  init?(text: Substring, intended: String?) {
+  init?(text: Substring, intended: String?) throws(CommandFailure) {
     var candidates = [Self.literalValue(of: text)]
-    // The line may have been corrected without moving the folder.
-    if let intended, !Self.hasContents(intended) { candidates += Self.misspellings(of: intended) }
-    let found = candidates.first { candidate in
-      Self.hasContents(candidate) && !(intended.map { Self.isSameFolder($0, candidate) } ?? false)
+    let found: String?
+    do {
+      let used = try intended.flatMap(Self.identity(ofUsed:))
+      isIntendedUsed = used != nil
+      // The line may have been corrected without moving the folder.
+      if let intended, used == nil { candidates += Self.misspellings(of: intended) }
+      found = try candidates.first { try ![nil, used].contains(Self.identity(ofUsed: $0)) }
+    } catch {
+      throw CommandFailure("\(error)")
     }
     guard let found else { return nil }
     path = Self.absolute(found)
@@ -30,7 +39,7 @@ struct MisnamedFolder {
     let found = "An earlier version kept the data in the folder \"\(path)\""
     guard let intended else { return "\(found). Rename it to the path you mean, or \(keep)" }
     let meaning = "'data' means \"\(Self.absolute(intended))\""
-    return Self.hasContents(intended)
+    return isIntendedUsed
       ? "\(meaning), which is not empty. \(found). Move that one away if it is obsolete, or \(keep)"
       : "\(meaning), which has no data. \(found). Move it to the new path, or \(keep)"
   }
@@ -58,15 +67,17 @@ struct MisnamedFolder {
     }
   }
 
-  /// A folder that cannot be listed counts as having contents.
-  private static func hasContents(_ path: String) -> Bool {
-    guard folderIdentity(of: path) != nil else { return false }
-    let names = try? FileManager.default.contentsOfDirectory(atPath: path)
-    return names?.contains { $0 != "lost+found" } ?? true
-  }
-
-  private static func isSameFolder(_ a: String, _ b: String) -> Bool {
-    folderIdentity(of: a) == folderIdentity(of: b)
+  /// The identity of a folder that has contents, or that this user may not list. No node can have
+  /// used a path that is out of the user's reach.
+  private static func identity(ofUsed path: String) throws -> [UInt64]? {
+    var identity: [UInt64]?
+    do {
+      identity = try Files.identity(ofFolder: path)
+      if identity != nil, try Files.names(in: path).isEmpty { return nil }
+    } catch {
+      guard Files.isCaused(error, by: EACCES, ENAMETOOLONG, ELOOP) else { throw error }
+    }
+    return identity
   }
 
   private static func absolute(_ path: String) -> String {

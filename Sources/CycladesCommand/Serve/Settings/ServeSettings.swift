@@ -314,7 +314,7 @@ struct ServeSettings: ParsableArguments {
     if let reactors = tuning.reactors { configuration.reactors = reactors }
     if membership.shards == .auto {
       configuration.hasAutomaticShards = true
-      configuration.adoptShardsOfFolder()
+      try configuration.adoptShardsOfFolder()
     }
     let leaders = tuning.leaders?.lowercased()
     guard [nil, "spread", "clients"].contains(leaders) else {

@@ -87,7 +87,8 @@ struct ShardSettings {
     throws(ReplicationError) -> HostConfiguration
   {
     try validate()
-    if !host.refitsBlankFolder || HostConfiguration.incarnation(ofBlank: host.directory) == nil {
+    if try HostConfiguration.incarnation(ofBlank: host.directory) == nil || !host.refitsBlankFolder
+    {
       try check(folder: host.directory)
     }
     var host = host
@@ -100,7 +101,7 @@ struct ShardSettings {
   /// Throws if a data folder was created with other settings.
   private func check(folder path: String) throws(ReplicationError) {
     try FolderKind.sharded.check(path)
-    guard let stored = HostConfiguration.stored(in: path) else { return }
+    guard let stored = try HostConfiguration.stored(in: path) else { return }
     guard let other = Self(fingerprint: stored.initialState, founders: stored.founders ?? founders)
     else {
       throw ReplicationError(
@@ -124,8 +125,10 @@ struct ShardSettings {
     throw ReplicationError(.badConfiguration, "\(problem): correct it and start again (not done)")
   }
 
-  func foundingCheck(_ host: HostConfiguration, names: [NodeID: String]) -> FoundingCheck? {
-    FoundingCheck(host, names: names) { peer, founding in
+  func foundingCheck(_ host: HostConfiguration, names: [NodeID: String]) throws(ReplicationError)
+    -> FoundingCheck?
+  {
+    try FoundingCheck(host, names: names) { peer, founding in
       let problem = founding.replica.flatMap(Self.init).flatMap {
         difference(from: $0, here: "here", there: "on node \(peer)")
       }

@@ -7,7 +7,7 @@ import Logging
 final class RunRepairs {
   private struct Repair {
     /// Of the file when its parity failed. It changes if an operator copies the run back.
-    let fileSize: Int
+    let fileSize: Int?
     var askAt: UInt64 = 0
     var askCount = 0
     /// When the run counts as lost, unless a copy is arriving.
@@ -35,7 +35,7 @@ final class RunRepairs {
     repairs = repairs.filter { damaged.contains($0.key) }
     for id in damaged {
       guard let repair = repairs[id], now < repair.lostAt + Self.recheckInterval,
-        repair.fileSize == Files.size(of: host.folder.path(of: id))
+        repair.fileSize == (try? Files.size(of: host.folder.path(of: id)))
       else {
         if !isChecking, !store.transfers.isFetching(id) { check(id) }
         continue
@@ -67,7 +67,7 @@ final class RunRepairs {
       host.logger.error(
         "a run is damaged or missing; fetching it from another replica",
         metadata: ["path": "\(path)"])
-      repairs[id] = Repair(fileSize: Files.size(of: path), lostAt: host.now + Self.waitMax)
+      repairs[id] = Repair(fileSize: try? Files.size(of: path), lostAt: host.now + Self.waitMax)
     }
   }
 

@@ -51,7 +51,8 @@ extension RestoreCommand {
   func fetchArchive(_ remote: S3Backup?, to target: BackupDirectory?) throws -> Bool {
     let s3 = try remote.flatMap { try S3Archive(reading: $0) }
     guard
-      s3 != nil || remote == nil && BackupDirectory(path: input[0]).has(ArchiveFormat.headerName)
+      try s3 != nil
+        || remote == nil && BackupDirectory(path: input[0]).has(ArchiveFormat.headerName)
     else { return false }
     guard check || target != nil, input.count == 1 else {
       throw CommandFailure(

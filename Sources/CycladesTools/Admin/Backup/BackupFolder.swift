@@ -146,12 +146,12 @@ package struct BackupFolder {
 
   /// Reads the manifest and checks it against itself and the sizes of the files.
   func manifest() throws -> Manifest {
-    guard let data = FileManager.default.contents(atPath: manifestPath) else {
+    guard let bytes = try Files.ifPresent(Files.contents(of: manifestPath)) else {
       throw CommandFailure(
         "\(name) is not a complete backup: it has no manifest.json. Check the path, or use "
           + "another backup")
     }
-    guard let manifest = try? JSONDecoder().decode(Manifest.self, from: data),
+    guard let manifest = try? JSONDecoder().decode(Manifest.self, from: Data(bytes)),
       manifest.format == 1, manifest.digest == (try? Self.sum(manifest)),
       manifest.shards.allSatisfy({ $0.file == BackupDirectory.fileName($0.shard) })
     else {

@@ -81,7 +81,7 @@ package struct RestoreCommand: AsyncParsableCommand {
     if try fetchArchive(remotes[0], to: target) { return }
     if at != nil { throw CommandFailure("--at is for an archive, which \(input[0]) is not") }
     let folders = try zip(remotes, input).map { try $0?.download() ?? BackupFolder(path: $1) }
-    if target != nil || folders[0].directory.has(BackupDirectory.appManifest) {
+    if try target != nil || folders[0].directory.has(BackupDirectory.appManifest) {
       return try fetchApp(folders[0].directory, to: target)
     }
     let backup = try BackupSet(folders)
