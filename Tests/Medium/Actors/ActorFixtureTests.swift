@@ -9,8 +9,10 @@ import Testing
 /// Opens the folders that earlier releases wrote with Tests/Upgrade/AppFixtures/main.swift. The
 /// stopped cluster has everything in snapshots; the killed one has most shards only in its logs.
 @Suite(.timeLimit(.minutes(5))) struct ActorFixtureTests {
-  private static let releases = ["06f5d56c", "35782ebf"]
+  private static let releases = ["06f5d56c", "35782ebf", "aa508085"]
   private static let clusters = ["stopped-actors", "killed-actors"]
+
+  enum Source: CaseIterable { case folders, backup, archive }
 
   @Test(arguments: releases, clusters)
   func statesTimersAndMessagesSurvive(release: String, name: String) async throws {
@@ -35,9 +37,9 @@ import Testing
     }
   }
 
-  @Test(arguments: releases.dropFirst(), [false, true])
-  func collectionsKeysAndSetAsideMessagesSurvive(release: String, restores: Bool) async throws {
-    try await openTwice("rooms", of: release, FixtureRoom.options, restores: restores) {
+  @Test(arguments: releases.dropFirst(), [Source.folders, .backup])
+  func collectionsKeysAndSetAsideMessagesSurvive(release: String, source: Source) async throws {
+    try await openTwice("rooms", of: release, FixtureRoom.options, from: source) {
       cluster, round in
       let lobby = cluster.actor(FixtureRoom.self, "lobby")
       for (key, first) in ["3": 2, "12": 6] {
@@ -50,6 +52,28 @@ import Testing
       #expect(try await lobby.post("line 13", by: "author 1") == 7 + round)
       let setAside = try await cluster.setAsideMessages()
       #expect(try setAside.map { try $0.argument(at: 0, as: String.self) } == ["refused"])
+    }
+  }
+
+  @Test(arguments: releases.dropFirst(2), Source.allCases)
+  func runsAndIndexesSurvive(release: String, source: Source) async throws {
+    let states = (0..<FixtureMember.count).map { FixtureMember.state(of: $0) }
+    let byScore = states.indices.filter { states[$0] != nil }
+      .sorted { states[$0]!.score < states[$1]!.score }
+    try await openTwice("members", of: release, FixtureMember.options, from: source) { cluster, _ in
+      for (number, state) in states.enumerated() {
+        #expect(try await cluster.actor(FixtureMember.self, "\(number)").read() == state ?? .init())
+      }
+      let ordered = cluster.keys(orderedBy: FixtureMember.score)
+      #expect(try await ordered.reduce(into: []) { $0.append($1) } == byScore.map(String.init))
+      for (email, owners) in ["-3@example.com": ["3"], "3@example.com": [], "10@example.com": []] {
+        let keys = cluster.keys(where: FixtureMember.email, is: email)
+        #expect(try await keys.reduce(into: []) { $0.append($1) } == owners)
+      }
+      let error = await #expect(throws: ActorError.self) {
+        try await cluster.actor(FixtureMember.self, "new").write(.init(email: "1@example.com"))
+      }
+      #expect(error?.code == .duplicateValue)
     }
   }
 
@@ -66,7 +90,7 @@ import Testing
   /// The second start reads what this release has added to the old folders.
   private func openTwice(
     _ name: String, of release: String, _ options: ActorOptions = FixtureDiary.options,
-    restores: Bool = false, _ body: (ActorCluster, _ round: Int) async throws -> Void
+    from source: Source = .folders, _ body: (ActorCluster, _ round: Int) async throws -> Void
   ) async throws {
     let folder = NSTemporaryDirectory() + "cyclades-fixture-\(UUID())"
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
@@ -78,6 +102,13 @@ import Testing
       arguments: ["tar", "-C", folder, "-xJf", archive.standardized.path, "./\(name)"])
     tar.waitUntilExit()
     try #require(tar.terminationStatus == 0)
+    var backup = source == .folders ? nil : "\(folder)/\(name)/backup"
+    if source == .archive {
+      let archive = "\(folder)/\(name)/archive"
+      #expect(try await ActorCluster.checkArchive(archive).count == 1)
+      try await ActorCluster.makeBackup(from: archive, at: nil, to: "\(folder)/made")
+      backup = "\(folder)/made"
+    }
 
     let ids: [NodeID] = [1, 2, 3]
     let addresses = try freePorts(3).map { "127.0.0.1:\($0)" }
@@ -86,12 +117,13 @@ import Testing
       for id in ids {
         var configuration = ReplicatedConfiguration(
           cluster: name, node: id, peers: Dictionary(uniqueKeysWithValues: zip(ids, addresses)),
-          directory: "\(folder)/\(restores ? "restored" : name)/\(id)")
+          directory: "\(folder)/\(backup == nil ? name : "restored")/\(id)")
         configuration.logger.logLevel = .error
         nodes.append(
           try await .start(
-            configuration, actors: [FixtureDiary.self, FixtureCart.self, FixtureRoom.self],
-            options: options, restoringFrom: restores ? "\(folder)/\(name)/backup" : nil))
+            configuration,
+            actors: [FixtureDiary.self, FixtureCart.self, FixtureRoom.self, FixtureMember.self],
+            options: options, restoringFrom: backup))
       }
       try await body(nodes[round], round)
       for node in nodes { await node.stop() }

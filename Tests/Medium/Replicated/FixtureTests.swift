@@ -23,7 +23,7 @@ private struct Shop: ReplicatedState, Codable {
 /// Opens the data folders that earlier releases wrote: first with the app's initial state, and then
 /// with another one.
 @Suite(.timeLimit(.minutes(5))) struct FixtureTests {
-  private static let releases = ["c9e61bad", "06f5d56c", "35782ebf"]
+  private static let releases = ["c9e61bad", "06f5d56c", "35782ebf", "aa508085"]
   private static let releasesWithEffects = releases.dropFirst()
   private static let releasesWithBackups = releases.dropFirst(2)
 

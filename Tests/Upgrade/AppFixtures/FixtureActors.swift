@@ -87,3 +87,35 @@ distributed actor FixtureRoom: DurableActor {
     try await send(to: Self.self, room) { try await $0.postAnonymously(line) }
   }
 }
+
+/// Has what format 3 of actors added: states in sorted runs, and indexes.
+distributed actor FixtureMember: DurableActor {
+  typealias ActorSystem = ActorCluster
+  struct State: Codable, Equatable { var email: String?, score = 0, note = "" }
+  static let email = ActorIndex<FixtureMember, String>("email", unique: true) { $0.email }
+  static let score = ActorIndex<FixtureMember, Int>("score") { $0.score }
+  static let indexes: [any AnyActorIndex] = [email, score]
+  var state = State()
+
+  static let count = 300
+
+  /// So little memory that the states reach the runs.
+  static var options: ActorOptions {
+    var options = ActorOptions()
+    options.shards = 2
+    options.memoryBytesMax = 512 << 10
+    return options
+  }
+
+  /// The writer stores all members, and then changes every third and deletes every tenth.
+  static func state(of number: Int, isFinal: Bool = true) -> State? {
+    if isFinal, number % 10 == 0 { return nil }
+    let score = isFinal && number % 3 == 0 ? -number : number
+    return State(
+      email: "\(score)@example.com", score: score, note: String(repeating: "x", count: 2000))
+  }
+
+  distributed func read() -> State { state }
+
+  distributed func write(_ new: State) { state = new }
+}
