@@ -112,7 +112,9 @@ func audit(_ cluster: ActorCluster, callerCount: Int = accountCount) async throw
 
 let words = CommandLine.arguments
 guard words.count == 5 else { fatalError("see the head of main.swift for the arguments") }
-let addresses = words[4].split(separator: ",").map { "127.0.0.1:\($0)" }
+let addresses = words[4].split(separator: ",").map {
+  $0.contains(":") ? String($0) : "127.0.0.1:\($0)"
+}
 
 if words[1] == "subscriber" {
   let client = try await ReplicatedClient<Source>.connect(
