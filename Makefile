@@ -535,7 +535,7 @@ OPERATING := CYCLADES=.build/release/cyclades PYTHONPATH=Tests/Jobs:Tests/Operat
 .PHONY: installation
 installation: tools package ## Test the package and the HTTP port: the quick part of `operating`.
 	@.ci/setup manual
-	$(OPERATING) "$(CYCLADES_PYTHON)" -m unittest test_package test_http
+	$(OPERATING) "$(CYCLADES_PYTHON)" -m unittest test_package test_http test_access
 
 .PHONY: operating
 operating: package built-examples ## Test the package, caches, bad disks, the HTTP port, the page in Chromium, and the alerts in Prometheus.

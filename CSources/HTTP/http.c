@@ -119,6 +119,15 @@ static const char *header(struct MHD_Connection *connection, const char *name) {
   return value ? value : "";
 }
 
+static bool name_peer(struct MHD_Connection *connection, char name[NI_MAXHOST]) {
+  const struct sockaddr *address =
+      MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+  if (!address) return false;
+  socklen_t size =
+      address->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
+  return getnameinfo(address, size, name, NI_MAXHOST, NULL, 0, NI_NUMERICHOST) == 0;
+}
+
 static void refuse(cyc_http_request *request, unsigned status, const char *reason) {
   cyc_http_respond(request, status, "text/plain", reason, strlen(reason));
 }
@@ -141,7 +150,10 @@ static enum MHD_Result serve(void *context, struct MHD_Connection *connection, c
   } else {
     renew_deadline(server, connection);
     request.authorization = header(connection, "Authorization");
-    request.is_trusted = !server->has_roots || has_valid_certificate(connection);
+    request.host = header(connection, "Host");
+    char peer[NI_MAXHOST];
+    request.peer = name_peer(connection, peer) ? peer : "";
+    request.has_certificate = server->has_roots && has_valid_certificate(connection);
     server->handler(server->context, &request);
   }
   return request.is_answered ? MHD_YES : MHD_NO;

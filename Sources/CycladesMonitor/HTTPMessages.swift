@@ -4,8 +4,11 @@ import FoundationEssentials
 package struct HTTPRequest {
   let path: String
   let authorization: String
-  /// False if client certificates are required and the client has no valid one.
-  let isTrusted: Bool
+  /// The Host header; empty if there is none.
+  let host: String
+  let isFromLoopback: Bool
+  /// Whether the client has a certificate under the port's roots.
+  let hasCertificate: Bool
 
   /// The credentials of Basic authentication (RFC 7617).
   package var login: (name: String, password: [UInt8])? {

@@ -15,7 +15,8 @@ package import Logging
 
   /// - Parameter setting: What errors call the setting that has the address.
   package static func start(
-    _ monitor: any Monitor, on address: SocketAddress, setting: String, tls: TLS?, logger: Logger
+    _ monitor: any Monitor, on address: SocketAddress, setting: String, tls: TLS?,
+    policy: HTTPPolicy, logger: Logger
   ) throws(Failure) -> HTTPServer {
     #if HTTP
       let listener = unsafe cyc_http_listen(address.host, "\(address.port)")
@@ -24,7 +25,10 @@ package import Logging
           description: "cannot listen on \(address): \(systemErrorText(-listener)). Choose another "
             + "address with \(setting)")
       }
-      let server = HTTPServer(listener, tls, monitor)
+      var policy = policy
+      policy.requiresCertificate = tls?.paths.roots != nil
+      policy.addOwnNames([ProcessInfo.processInfo.hostName])
+      let server = HTTPServer(listener, tls, policy, monitor)
       guard server.reload() else {
         throw Failure(
           description: "\(setting): cannot start the server. Check the TLS certificate and key")
@@ -45,13 +49,15 @@ package import Logging
 
     private let listener: Int32
     private let tls: TLS?
+    private let policy: HTTPPolicy
     private let monitor: any Monitor
     private let stopped = DispatchSemaphore(value: 0)
     private var running: OpaquePointer?
     /// The certificate, key and roots that were last tried.
     private var tried: [String?] = []
 
-    private init(_ listener: Int32, _ tls: TLS?, _ monitor: any Monitor) {
+    private init(_ listener: Int32, _ tls: TLS?, _ policy: HTTPPolicy, _ monitor: any Monitor) {
+      self.policy = policy
       self.listener = listener
       self.tls = tls
       self.monitor = monitor
@@ -99,11 +105,15 @@ package import Logging
     }
 
     private func serve(_ raw: UnsafeMutablePointer<cyc_http_request>) {
+      let peer = unsafe String(cString: raw.pointee.peer)
+      let isFromLoopback = (try? SocketAddress(host: peer, port: 0))?.isLoopback == true
       let response = unsafe monitor.respond(
         to: HTTPRequest(
           path: String(cString: raw.pointee.path),
           authorization: String(cString: raw.pointee.authorization),
-          isTrusted: raw.pointee.is_trusted))
+          host: String(cString: raw.pointee.host), isFromLoopback: isFromLoopback,
+          hasCertificate: raw.pointee.has_certificate),
+        policy: policy)
       unsafe cyc_http_respond(
         raw, UInt32(response.status), response.type + "; charset=utf-8", response.body,
         response.body.count)

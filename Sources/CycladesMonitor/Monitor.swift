@@ -1,5 +1,18 @@
 package import CycladesTransport
 
+/// What the sender of a request may do.
+package struct HTTPUser {
+  /// Whether it may run a command.
+  let allows: (String) -> Bool
+  /// Whether it has shown a password.
+  let hasPassword: Bool
+
+  package init(hasPassword: Bool, allows: @escaping (String) -> Bool) {
+    self.hasPassword = hasPassword
+    self.allows = allows
+  }
+}
+
 /// What a node shows on its HTTP port. The methods run on the server's threads, and may block.
 package protocol Monitor: Sendable {
   /// How long the node's event loops have left a question unanswered.
@@ -14,8 +27,8 @@ package protocol Monitor: Sendable {
   /// Why no further node of the cluster should be stopped now; by default there is no reason.
   func restartObstacle() throws(HTTPResponse) -> String?
 
-  /// Tells which commands the request's user may run, or throws if it is not authenticated.
-  func permissions(of request: HTTPRequest) throws(HTTPResponse) -> (String) -> Bool
+  /// The request's user; throws if it is not authenticated.
+  func user(of request: HTTPRequest) throws(HTTPResponse) -> HTTPUser
 
   func metrics() throws(HTTPResponse) -> MetricSet
 
@@ -27,7 +40,7 @@ extension Monitor {
 
   package func restartObstacle() throws(HTTPResponse) -> String? { nil }
 
-  func respond(to request: HTTPRequest) -> HTTPResponse {
+  func respond(to request: HTTPRequest, policy: HTTPPolicy) -> HTTPResponse {
     do {
       switch request.path {
       case "/livez":
@@ -37,7 +50,7 @@ extension Monitor {
       case "/restartz":
         try checkReady()
         if let obstacle = try restartObstacle() { return HTTPResponse(503, obstacle) }
-      default: return try protected(request)
+      default: return try protected(request, policy)
       }
       return HTTPResponse(200, "ok")
     } catch {
@@ -45,11 +58,15 @@ extension Monitor {
     }
   }
 
-  private func protected(_ request: HTTPRequest) throws(HTTPResponse) -> HTTPResponse {
-    guard request.isTrusted else {
+  private func protected(_ request: HTTPRequest, _ policy: HTTPPolicy) throws(HTTPResponse)
+    -> HTTPResponse
+  {
+    guard request.hasCertificate || !policy.requiresCertificate else {
       throw HTTPResponse(403, "a valid client certificate is required")
     }
-    let allows = try permissions(of: request)
+    let user = try user(of: request)
+    if !user.hasPassword, !request.hasCertificate { try policy.admit(anonymous: request) }
+    let allows = user.allows
     let command = request.path == "/metrics" ? "info" : "cyclades|status"
     guard allows(command) else {
       throw HTTPResponse(403, "the user needs the ACL rule +\(command)")

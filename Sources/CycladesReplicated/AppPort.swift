@@ -7,11 +7,13 @@
   /// of the cooperative pool.
   struct AppPort: Monitor {
     private let node: AppMonitor
+    private let password: HTTPPassword
     private let metricSampler: Sampler<MetricSet>
     private let reportSampler: Sampler<AppReport>
 
-    init(_ node: AppMonitor) {
+    init(_ node: AppMonitor, password: HTTPPassword) {
       self.node = node
+      self.password = password
       metricSampler = Sampler { await node.metrics() }
       reportSampler = Sampler { try? await node.report() }
     }
@@ -29,8 +31,9 @@
       try reportSampler.value().restartObstacle
     }
 
-    /// An app has no users. Its operators are authenticated by their certificates.
-    func permissions(of request: HTTPRequest) -> (String) -> Bool { { _ in true } }
+    func user(of request: HTTPRequest) throws(HTTPResponse) -> HTTPUser {
+      try password.user(of: request)
+    }
 
     func metrics() throws(HTTPResponse) -> MetricSet { try metricSampler.value() }
 

@@ -17,6 +17,7 @@ extension ReplicatedConfiguration {
   /// | `CYCLADES_CLUSTER_STATE` | `new`, the default, or `existing`, which turns ``mayFound`` off |
   /// | `CYCLADES_FOUNDING_WAIT` | ``foundingWait``, in seconds |
   /// | `CYCLADES_LISTEN`, `CYCLADES_HTTP` | ``listen``, ``http`` |
+  /// | `CYCLADES_HTTP_PASSWORD_FILE`, `CYCLADES_HTTP_HOSTS` | ``httpPasswordFile``, and ``httpHosts`` with commas between them |
   /// | `CYCLADES_ZONE`, `CYCLADES_WEIGHT` | ``zone``, ``weight`` |
   /// | `CYCLADES_SECRET_FILE` | The file of ``secret`` |
   /// | `CYCLADES_INSECURE` | `1` sets ``isInsecure`` |
@@ -39,6 +40,9 @@ extension ReplicatedConfiguration {
     foundingWait = try variables.find("CYCLADES_FOUNDING_WAIT")?.seconds() ?? foundingWait
     listen = try variables.find("CYCLADES_LISTEN")?.address()
     http = try variables.find("CYCLADES_HTTP")?.address()
+    httpPasswordFile = try variables.find("CYCLADES_HTTP_PASSWORD_FILE")?.value
+    let hosts = try variables.find("CYCLADES_HTTP_HOSTS")?.value ?? ""
+    httpHosts = hosts.split { $0 == "," || $0.isWhitespace }.map(\.unquoted)
     zone = try variables.find("CYCLADES_ZONE")?.name()
     weight = try variables.find("CYCLADES_WEIGHT")?.weight()
     tls = try variables.tls()

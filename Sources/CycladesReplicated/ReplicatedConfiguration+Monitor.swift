@@ -33,9 +33,24 @@ extension ReplicatedConfiguration {
         throw invalid("`\(setting)` is \"\(http)\": write it as HOST:PORT, such as 0.0.0.0:7301")
       }
       let address = try await Self.resolve(http, field: setting)
+      var credentials = ReactorConfiguration()
+      credentials.secret = secret
+      credentials.isInsecure = isInsecure
+      do { try credentials.readSecret() } catch { throw invalid("\(error)") }
       do {
+        let passwordSetting =
+          isFromEnvironment ? "`CYCLADES_HTTP_PASSWORD_FILE`" : "`httpPasswordFile`"
+        let password = try HTTPPassword(file: httpPasswordFile, setting: passwordSetting)
+        var policy = try HTTPPolicy(
+          hosts: httpHosts, isInsecure: credentials.isInsecure,
+          settings: HTTPPolicy.Settings(
+            password: passwordSetting,
+            hosts: isFromEnvironment ? "`CYCLADES_HTTP_HOSTS`" : "`httpHosts`",
+            insecure: isFromEnvironment ? "`CYCLADES_INSECURE=1`" : "`isInsecure`"))
+        policy.addOwnNames([http, listen, peers[node]].compactMap(\.self))
         let server = try HTTPServer.start(
-          AppPort(monitor), on: address, setting: "`\(setting)`", tls: tls, logger: logger)
+          AppPort(monitor, password: password), on: address, setting: "`\(setting)`", tls: tls,
+          policy: policy, logger: logger)
         monitor.onClose { server.stop() }
       } catch {
         throw invalid(error.description)

@@ -90,6 +90,12 @@ public struct ReplicatedConfiguration: Sendable {
   /// The `HOST:PORT` on which the node serves its probes, `/metrics` and a live page; `nil`
   /// for none. It uses ``tls``, and needs the package trait `HTTP`.
   public var http: String?
+  /// A file whose first line is the password of the HTTP port, for Basic authentication with any user
+  /// name. Without it or ``tls``, other machines get only the probes.
+  public var httpPasswordFile: String?
+  /// Further host names under which the HTTP port answers requests that have no password, such as a
+  /// proxy's. Addresses, `localhost` and the node's own names need no entry.
+  public var httpHosts: [String] = []
   /// Receives the node's log messages.
   public var logger = Logger(label: "cyclades")
   /// Replaces `State.appVersion` for actors, whose state is built in.

@@ -149,6 +149,8 @@ public struct StoreServerConfiguration: Sendable {
   /// Use the same on all nodes, or clients that follow MOVED are refused. Nodes authenticate each
   /// other with `reactor.secret` or `reactor.frameTLS` instead.
   public var password: String?
+  /// The file from which ``password`` was read.
+  package var passwordFile: String?
   /// The path of a file of users and their permissions, in Redis' ACL format; `nil` means one user
   /// with all permissions. Use the same on all nodes. The file is reloaded when it changes.
   public var usersFile: String?
@@ -160,6 +162,11 @@ public struct StoreServerConfiguration: Sendable {
     get { reactor.isInsecure }
     set { reactor.isInsecure = newValue }
   }
+  /// The TLS configuration with which MIGRATE connects to its target. By default a node with TLS
+  /// uses its certificate and the roots of its peers, and checks the target's name or address.
+  public var migrateTLS: TLS?
+  /// Whether MIGRATE sends values and the target's password in clear text, although the node has TLS.
+  public var migratesInClearText = false
   /// The most clients served at once on all ports together (`maxclients`). Others get an error.
   public var maximumClients = 10_000
   /// The leader lease, which lets a shard's leader serve reads without asking a quorum; `nil`, the

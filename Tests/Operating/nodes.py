@@ -16,13 +16,14 @@ from support import CYCLADES, JobTest
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def get(host, port, path, login=None, tls=None):
-    """The status and body of a response; status 0 if there is none."""
+def get(host, port, path, login=None, tls=None, name=None):
+    """The status and body of a response; status 0 if there is none. `name` replaces the Host header."""
     if tls:
         connection = http.client.HTTPSConnection(host, port, timeout=20, context=tls)
     else:
         connection = http.client.HTTPConnection(host, port, timeout=20)
     headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {}
+    headers |= {"Host": name} if name else {}
     with contextlib.closing(connection):
         try:
             connection.request("GET", path, headers=headers)

@@ -22,8 +22,12 @@ typedef struct {
   const char *path;
   /// The Authorization header, or an empty string.
   const char *authorization;
-  /// False if the server has roots and the client has no certificate from them.
-  bool is_trusted;
+  /// The Host header, or an empty string.
+  const char *host;
+  /// The client's numeric address, or an empty string.
+  const char *peer;
+  /// Whether the client has a certificate from the server's roots.
+  bool has_certificate;
   void *connection;
   bool is_answered;
 } cyc_http_request;

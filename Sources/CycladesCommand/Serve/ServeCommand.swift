@@ -55,7 +55,10 @@ struct ServeCommand: AsyncParsableCommand {
     StoreShard.tuneAllocator()
     let server = StoreServer(configuration, logger: logger)
     // Before recovery, which may take minutes, so that the liveness probe is answered.
-    let page = try settings.monitoring.serve(StoreMonitor(server), tls: configuration.tls, logger)
+    let page = try settings.monitoring.serve(
+      StoreMonitor(server), tls: configuration.tls, names: configuration.ownNames,
+      isInsecure: configuration.isInsecure, passwordSetting: "--password-file or --users-file",
+      logger)
     try becomeOwner(of: configuration.directory, logger)
     ignoreHangup()
     onInterruption { _ in

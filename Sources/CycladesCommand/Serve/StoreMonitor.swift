@@ -27,16 +27,18 @@ final class StoreMonitor: Monitor {
 
   func restartObstacle() throws(HTTPResponse) -> String? { try cluster.value().restartObstacle }
 
-  func permissions(of request: HTTPRequest) throws(HTTPResponse) -> (String) -> Bool {
+  func user(of request: HTTPRequest) throws(HTTPResponse) -> HTTPUser {
     let sample = try node.value()
     guard sample.knowsUsers else {
       throw HTTPResponse(503, "the node has not yet got the current users from the cluster")
     }
-    guard let allows = sample.permissions(of: request.login) else {
+    guard let (allows, hasPassword) = sample.permissions(of: request.login) else {
       throw HTTPResponse(401, "a user name and password are required")
     }
     // Users that may be outdated get only the diagnostics, as on the client ports.
-    return { allows($0) && (sample.servesData || ["info", "cyclades|status"].contains($0)) }
+    return HTTPUser(hasPassword: hasPassword) {
+      allows($0) && (sample.servesData || ["info", "cyclades|status"].contains($0))
+    }
   }
 
   func metrics() throws(HTTPResponse) -> MetricSet { try node.value().metrics }

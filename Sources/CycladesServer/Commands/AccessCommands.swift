@@ -112,9 +112,7 @@ extension ServerCommands {
     guard command.accepts(argumentCount: request.count) else {
       throw .other("ERR wrong number of arguments for '\(command.name)' command")
     }
-    if let refusal = user.permissions?.refusal(
-      of: command, request, scriptsAreChecked: client.node.access.shardsCheckScripts)
-    {
+    if let refusal = user.permissions?.refusal(of: command, request) {
       reply.appendBulk(refusal.explanation(for: user.name))
     } else {
       reply.appendOK()

@@ -104,15 +104,16 @@ private struct Configuration {
     fixed["dbfilename"] = DumpFile.name
     fixed["io-threads"] = String(configuration.reactors)
     fixed["proto-max-bulk-len"] = String(configuration.maximumValueBytes)
+    fixed["protected-mode"] = configuration.isInsecure ? "no" : "yes"
     // Only the hash is known of a password that was set at run time.
-    let isReplaced = node.access.users.isOverridden(Users.defaultName)
+    let isReplaced = node.access.users.isPasswordOverridden
     fixed["requirepass"] = isReplaced ? "" : configuration.password ?? ""
     return fixed
   }
 
   private static let constants: [String: String] = [
     "appendfsync": "always", "appendonly": "yes", "cluster-require-full-coverage": "no",
-    "protected-mode": "no", "save": "",
+    "save": "",
     // Where OBJECT ENCODING changes, and the blocks by which streams are trimmed.
     "hash-max-listpack-entries": "512", "hash-max-listpack-value": "64",
     "set-max-intset-entries": "512", "zset-max-listpack-entries": "128",
@@ -182,8 +183,7 @@ private struct Configuration {
         "ERR Unknown option or number of arguments for CONFIG SET - '\(name.prefix(128))'")
     }
     // The current value of a password that was set at run time is not known.
-    if name == "requirepass", current != value || node.access.users.isOverridden(Users.defaultName)
-    {
+    if name == "requirepass", current != value || node.access.users.isPasswordOverridden {
       throw Self.failure(name, "it must be set alone, and outside a transaction")
     }
     guard current == value || Self.constants[name] == value.lowercased() else {

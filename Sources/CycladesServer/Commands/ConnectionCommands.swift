@@ -46,7 +46,8 @@ extension ServerCommands {
         session.name = try clientName(arguments[index + 1])
         index += 2
       } else if arguments.equals(index, "AUTH"), index + 2 < arguments.count {
-        user = try authenticate(client, arguments, user: index + 1)
+        user = try client.node.access.authenticate(
+          arguments.string(index + 1), arguments[index + 2], for: client)
         index += 3
       } else {
         let option = String(arguments.string(index).prefix(128))
@@ -54,6 +55,7 @@ extension ServerCommands {
       }
     }
     guard user != nil || client.flags.contains(.authenticated) else {
+      if let error = client.node.access.protectedModeError(for: client) { throw .other(error) }
       throw .other(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
           + "<proto> AUTH <user> <pass> option can be used to authenticate the client and select the "
@@ -89,26 +91,10 @@ extension ServerCommands {
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
     guard arguments.count <= 3 else { throw .syntax }
-    if arguments.count == 2, !client.node.access.requiresPassword {
-      throw .other(
-        "ERR AUTH <password> called without any password configured for the default user. "
-          + "Are you sure your configuration is correct?")
-    }
-    let user = try authenticate(client, arguments, user: arguments.count == 3 ? 1 : nil)
-    client.node.access.setUser(user, of: client)
+    let user = try client.node.access.authenticate(
+      arguments.count == 3 ? arguments.string(1) : nil, arguments[arguments.count - 1], for: client)
+    if let user { client.node.access.setUser(user, of: client) }
     reply.appendOK()
-  }
-
-  /// Checks the user name at index `user` (`nil` for the default user) and the password after it.
-  private static func authenticate(
-    _ client: ClientConnection, _ arguments: borrowing Arguments, user: Int?
-  ) throws(CommandError) -> User {
-    let name = user.map { arguments.string($0) } ?? Users.defaultName
-    guard let user = client.node.access.authenticate(name, arguments[(user ?? 0) + 1], for: client)
-    else {
-      throw .other("WRONGPASS invalid username-password pair or user is disabled.")
-    }
-    return user
   }
 
   static func select(

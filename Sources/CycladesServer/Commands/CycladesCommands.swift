@@ -52,7 +52,7 @@ extension ServerCommands {
       client.respond { $0.appendWrongArity(command) }
       return nil
     }
-    return client.node.access.authorize(command, arguments, for: client)
+    return client.node.access.authorize(command, arguments, for: client) ? command : nil
   }
 
   /// CYCLADES STATUS returns this node's view of the cluster as one line of JSON.

@@ -100,7 +100,7 @@ enum UserChange {
       }
       let plan: (changes: [StoredUsers.Change], reply: Reply)
       do throws(AccessError) {
-        plan = try self.plan(map, access)
+        plan = try self.plan(map, access, at: cluster.reactor.wallClockMilliseconds)
       } catch {
         return finish { $0.appendError("ERR \(error)") }
       }
@@ -119,37 +119,30 @@ enum UserChange {
 
   /// The changes of the map, and the reply if they succeed.
   private func plan(
-    _ map: ClusterMap, _ access: AccessControl
+    _ map: ClusterMap, _ access: AccessControl, at time: UInt64
   ) throws(AccessError) -> (changes: [StoredUsers.Change], reply: Reply) {
-    func change(_ name: String, to new: [UInt8]?) -> StoredUsers.Change {
-      let key = Array(name.utf8)
-      return StoredUsers.Change(name: key, old: map.users.definitions[key], new: new)
-    }
+    // The command is later than any edit so far.
+    if case .load = self { try access.loadFile() } else { access.reload() }
+    let (users, overrides) = (access.users, UserOverrides(map.users))
     var (changes, reply) = ([StoredUsers.Change](), Reply())
     switch self {
     case .set(let name, let rules):
-      let old = access.users.rules(of: name, given: map.users)
+      let old = users.rules(of: name, given: overrides)
       let new = try Self.applying(rules, to: old ?? UserRules())
-      let isStored = map.users.definitions[Array(name.utf8)] != nil
-      // Tools set `requirepass` to the value that it has. Stored, that would override every later
-      // change of the password file.
-      if name != Users.defaultName || isStored || new != old {
-        changes = [change(name, to: new.stored)]
+      // Tools set `requirepass` to the value that it has, which needs no override.
+      if name != Users.defaultName || overrides[name] != nil || new != old {
+        changes = users.changes(setting: name, to: new, in: overrides, at: time)
       }
       reply.appendOK()
     case .delete(let names):
-      // An empty definition hides a user of the file.
-      changes = names.filter { access.users.rules(of: $0, given: map.users) != nil }
-        .map { change($0, to: access.users.configured[$0] == nil ? nil : []) }
-      reply.appendInteger(Int64(changes.count))
+      let existing = names.filter { users.rules(of: $0, given: overrides) != nil }
+      changes = existing.flatMap { users.changes(setting: $0, to: nil, in: overrides, at: time) }
+      reply.appendInteger(Int64(existing.count))
     case .load:
-      try access.loadFile()
-      changes = access.users.configured.keys.filter { map.users.definitions[Array($0.utf8)] != nil }
-        .map { change($0, to: nil) }
+      changes = overrides.names
+        .filter { users.configured[$0] != nil || users.rules(of: $0, given: overrides) == nil }
+        .flatMap(overrides.changes(removing:))
       reply.appendOK()
-    }
-    guard map.version.has(.replicatedUsers) || changes.isEmpty else {
-      throw AccessError("changing users needs cluster version 3; upgrade all nodes first")
     }
     return (changes, reply)
   }

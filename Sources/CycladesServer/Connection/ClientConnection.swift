@@ -31,6 +31,7 @@ final class ClientConnection {
   let connection: ConnectionID
   let port: ClientPort
   let address: String
+  let isOnLoopback: Bool
   let connectedAt: Instant
   /// Dispatches commands. The reference is strong for speed; the node drops the client when it
   /// closes.
@@ -107,7 +108,9 @@ final class ClientConnection {
     self.node = node
     reactor = clients.cluster.reactor
     traffic = clients.statistics.traffic
-    address = reactor.peerAddress(connection)?.description ?? "?"
+    let peer = reactor.peerAddress(connection)
+    address = peer?.description ?? "?"
+    isOnLoopback = peer?.isLoopback == true
     connectedAt = reactor.now
     lastRequestAt = connectedAt
     window = ReplyWindow(clients.windowLimits)
@@ -191,6 +194,7 @@ final class ClientConnection {
           isAuthenticated.toggle()
           parser = isAuthenticated ? clients.parser : clients.unauthenticatedParser
         }
+        if !isAuthenticated { node.unauthenticatedRequestEnded(of: self) }
         // A reply that was sent at once may have been large.
         let isSmall = byteCount <= Self.smallRequestBytes && replies.count > pendingBefore
         unchecked = isSmall ? unchecked - 1 : 0

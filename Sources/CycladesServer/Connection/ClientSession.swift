@@ -40,6 +40,8 @@ struct ClientFlags: OptionSet {
   static let tracking = Self(rawValue: 1 << 4)
   /// CLIENT TRACKING is on, with NOLOOP.
   static let noLoop = Self(rawValue: 1 << 5)
+  /// Has shown the cluster's secret, and so needs no user.
+  static let hasSecret = Self(rawValue: 1 << 6)
   /// Connected before the node knew the current users.
   static let awaitsUsers = Self(rawValue: 1 << 7)
 }

@@ -64,6 +64,14 @@ enum Refusals {
     reply.appendError("NOAUTH Authentication required.")
   }
 
+  /// Protected mode's error, with Redis' code.
+  static func withoutPassword(_ user: String) -> String {
+    "DENIED The user '\(user)' has no password, so only clients on loopback may use it. Start the "
+      + "nodes with --password-file, --users-file or --tls-client-roots, or run CONFIG SET "
+      + "requirepass on loopback. To serve other machines without a password, start them with "
+      + "--insecure."
+  }
+
   static func outOf(_ resource: Admission.Resource?, _ reply: inout Reply) {
     if resource == .disk {
       reply.appendError("OOM command not allowed: the disk of a node is almost full.")

@@ -30,8 +30,11 @@ package struct NodeSample: Sendable {
 
   package var isDiskStalled: Bool { hosts.contains { $0.diskFault == .stalled } }
 
-  /// Tells which commands a user may run; `nil` if the credentials are wrong, or missing and needed.
-  package func permissions(of login: (name: String, password: [UInt8])?) -> ((String) -> Bool)? {
+  /// Tells which commands a user may run, and whether it has a password; `nil` if the credentials are
+  /// wrong, or missing and needed.
+  package func permissions(of login: (name: String, password: [UInt8])?)
+    -> (allows: (String) -> Bool, hasPassword: Bool)?
+  {
     var user = implicitUser
     if let login {
       let guess = PasswordHash(of: login.password)
@@ -39,7 +42,7 @@ package struct NodeSample: Sendable {
         .flatMap { $0.accepts(guess) && $0.rules.isOn ? $0 : nil }
     }
     guard let user else { return nil }
-    return { user.permissions?.allows(command: $0) ?? true }
+    return ({ user.permissions?.allows(command: $0) ?? true }, user.hasPassword)
   }
 
   package var metrics: MetricSet {

@@ -9,15 +9,14 @@ extension StoreNode {
   // Every command passes here, where a call costs more than the checks.
   @inline(__always)
   func dispatch(
-    _ requested: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
+    _ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
     from client: ClientConnection
   ) -> Bool {
-    var command = requested
-    guard admits(&command, arguments, from: client),
+    guard admits(command, arguments, from: client),
       !clients.throttle.isEngaged && request.byteCount <= admission.requestBytesMax
         || admitsGrowth(command, arguments, byteCount: request.byteCount, from: client)
     else {
-      if !client.isHeldBack { statistics.times.value.began(requested.code) }
+      if !client.isHeldBack { statistics.times.value.began(command.code) }
       return !client.isHeldBack
     }
     let submittedBefore = client.submittedCount
@@ -32,27 +31,25 @@ extension StoreNode {
     if feed.isActive { feed.note(command, arguments, of: client) }
     // Other commands are counted, with their latency, when they complete.
     if client.submittedCount == submittedBefore || client.isBlocked {
-      statistics.times.value.began(requested.code)
+      statistics.times.value.began(command.code)
     }
     return true
   }
 
-  /// Whether a command may start; if not, it was rejected or is held back. An ACL may confine a
-  /// script.
+  /// Whether a command may start; if not, it was rejected or is held back.
   @inline(__always)
   private func admits(
-    _ command: inout Command, _ arguments: borrowing Arguments, from client: ClientConnection
+    _ command: Command, _ arguments: borrowing Arguments, from client: ClientConnection
   ) -> Bool {
     guard command.accepts(argumentCount: arguments.count) else {
       return rejectArity(of: command, from: client)
     }
     let flags = client.flags
     guard flags.contains(.authenticated) || command.flags.contains(.noAuth) else {
-      return client.reject { Refusals.unauthenticated(&$0) }
+      return rejectUnauthenticated(client)
     }
-    if flags.contains(.restricted) {
-      guard let allowed = access.authorize(command, arguments, for: client) else { return false }
-      command = allowed
+    if flags.contains(.restricted), !access.authorize(command, arguments, for: client) {
+      return false
     }
     if flags.contains(.subscribed), client.session.version == .v2,
       !commands.isAllowedWhileSubscribed(command)
@@ -63,6 +60,13 @@ extension StoreNode {
       return false
     }
     return command.clusterVersion == .v1 || isEnabled(command, for: client)
+  }
+
+  private func rejectUnauthenticated(_ client: ClientConnection) -> Bool {
+    guard let error = access.protectedModeError(for: client) else {
+      return client.reject { Refusals.unauthenticated(&$0) }
+    }
+    return client.reject { $0.appendError(error) }
   }
 
   /// Rejects a newer command that the port or the cluster version does not have. Before the node
@@ -177,6 +181,9 @@ extension StoreNode {
   func interceptAtStartup(_ command: Command, from client: ClientConnection) -> Bool? {
     access.startupGate.intercept(command, from: client)
   }
+
+  /// A client is still not authenticated after a request.
+  func unauthenticatedRequestEnded(of client: ClientConnection) { access.limitReplies(of: client) }
 
   /// Whether the invalidations for an acknowledged write may not be queued yet.
   var mayOweInvalidations: Bool { tracking.catchUp.isNeeded }

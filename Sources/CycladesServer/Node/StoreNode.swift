@@ -67,7 +67,7 @@ final class StoreNode {
   ) throws {
     let statistics = Statistics(share, now: reactor.now)
     let foundingPlan = try configuration.makeShardMap()
-    let users = try Users(configuration)
+    let users = try Users(configuration, isSimulated: reactor.isSimulated)
     let host = try makeHost(foundingPlan, statistics.slowLog)
     let siblings = host as? SharedHost
 

@@ -62,14 +62,14 @@ extension MapReduceCommand {
     )
     var dieAtDecision: Int?
 
-    @OptionGroup var monitoring: MonitoringOptions
+    @OptionGroup var monitoring: JobMonitoringOptions
 
     func run() async throws {
       let logger = try monitoring.logger(label: "cyclades.mapreduce.node")
       let node = try await JobNode.start(
         try ledger.configuration(), listen: try address(listen), jobs: .offered,
         logger: logger, diesAtDecision: dieAtDecision)
-      let page = try monitoring.serve(JobMonitor(node), tls: try environmentFrameTLS(), logger)
+      let page = try monitoring.serve(node, names: [listen], logger)
       logger.announce("node \(ledger.node) takes jobs at \(node.address)")
       if let page { logger.announce("its page is at \(page)") }
       let (interruptions, continuation) = AsyncStream.makeStream(of: Int32.self)

@@ -5,9 +5,11 @@ import CycladesTransport
 /// The HTTP port of `cyclades mapreduce node`.
 struct JobMonitor: Monitor {
   private let node: Sampler<JobNodeSample>
+  private let password: HTTPPassword
   private let overview: Sampler<JobOverview>
 
-  init(_ jobNode: JobNode) {
+  init(_ jobNode: JobNode, password: HTTPPassword) {
+    self.password = password
     node = Sampler { await jobNode.sample() }
     overview = Sampler { await jobNode.overview() }
   }
@@ -18,8 +20,9 @@ struct JobMonitor: Monitor {
     guard try node.value().hasQuorum else { throw HTTPResponse(503, "no quorum") }
   }
 
-  /// A job cluster has no users. Its clients are authenticated by their certificates.
-  func permissions(of request: HTTPRequest) -> (String) -> Bool { { _ in true } }
+  func user(of request: HTTPRequest) throws(HTTPResponse) -> HTTPUser {
+    try password.user(of: request)
+  }
 
   func metrics() throws(HTTPResponse) -> MetricSet { try node.value().metrics }
 

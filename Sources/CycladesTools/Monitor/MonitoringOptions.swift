@@ -16,6 +16,14 @@ package struct MonitoringOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
+      """
+      Further host names under which --http answers requests that have no password, such as a \
+      proxy's. (default: only addresses, localhost and the node's own names)
+      """, valueName: "name,..."))
+  package var httpHosts: String?
+
+  @Option(
+    help: ArgumentHelp(
       "The format of the log: text, or json for one object per line. (default: text)",
       valueName: "format"))
   package var logFormat: String?
@@ -31,15 +39,29 @@ package struct MonitoringOptions: ParsableArguments {
   }
 
   /// Opens the HTTP port if there is one, and returns its URL.
-  package func serve(_ monitor: some Monitor, tls: TLS?, _ logger: Logger) throws -> String? {
+  ///
+  /// - Parameters:
+  ///   - names: the node's own host names, with or without a port.
+  ///   - passwordSetting: the flag that gives the port a password, for errors.
+  package func serve(
+    _ monitor: some Monitor, tls: TLS?, names: [String], isInsecure: Bool, passwordSetting: String,
+    _ logger: Logger
+  ) throws -> String? {
     guard let http else { return nil }
     guard !http.contains("://") else {
       throw ValidationError("--http: '\(http)' is a URL. Use HOST:PORT, such as 127.0.0.1:7301")
     }
     var address = try parsed(http, "http")
     if address.port == 0 { address = address.withPort(try freePorts(1)[0]) }
+    let hosts = (httpHosts ?? "").split { $0 == "," || $0.isWhitespace }.map(String.init)
     do {
-      _ = try HTTPServer.start(monitor, on: address, setting: "--http", tls: tls, logger: logger)
+      var policy = try HTTPPolicy(
+        hosts: hosts, isInsecure: isInsecure,
+        settings: HTTPPolicy.Settings(
+          password: passwordSetting, hosts: "--http-hosts", insecure: "--insecure"))
+      policy.addOwnNames(names + [http])
+      _ = try HTTPServer.start(
+        monitor, on: address, setting: "--http", tls: tls, policy: policy, logger: logger)
     } catch {
       throw CommandFailure(error.description)
     }

@@ -18,10 +18,12 @@ struct EnvironmentTests {
     let found = try read([
       "CYCLADES_CLUSTER": " 'shop'\r\n", "CYCLADES_DATA": "\"/my data\"\r", "CYCLADES_NODE": "1\n",
       "CYCLADES_LISTEN": "[::]:7300", "CYCLADES_HTTP": "0.0.0.0:7301 ", "CYCLADES_ZONE": "eu-1a",
+      "CYCLADES_HTTP_PASSWORD_FILE": "/password", "CYCLADES_HTTP_HOSTS": "a.example, 'b',",
       "CYCLADES_WEIGHT": "2.5", "CYCLADES_FOUNDERS": "1", "CYCLADES_TLS_KEY": "\"\"",
     ])
     #expect((found.cluster, found.directory, found.node) == ("shop", "/my data", 1))
     #expect(found.listen == "[::]:7300" && found.http == "0.0.0.0:7301")
+    #expect(found.httpPasswordFile == "/password" && found.httpHosts == ["a.example", "b"])
     #expect(found.zone == "eu-1a" && found.weight == 2.5)
     #expect(found.founders == [1] && found.joinsAutomatically && found.tls == nil)
   }

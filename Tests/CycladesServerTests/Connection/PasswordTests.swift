@@ -59,6 +59,17 @@ extension ServerTests {
       #expect(try client.read() == .integer(100_000))
     }
 
+    @Test("a stranger cannot queue many replies")
+    func strangersReplies() throws {
+      let server = try FakeServer { $0.password = "pw" }
+      defer { server.stop() }
+      let stranger = try server.client()
+      try stranger.send(raw: Array(String(repeating: "HELLO 3\r\n", count: 1000).utf8))
+      var count = 0
+      while count < 1000, (try? stranger.read())?.isError("NOAUTH") == true { count += 1 }
+      #expect((1..<1000).contains(count))
+    }
+
     @Test("a stranger that does not read is cut off")
     func silentStranger() throws {
       let server = try FakeServer {

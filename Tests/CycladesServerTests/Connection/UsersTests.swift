@@ -97,7 +97,7 @@ extension ServerTests {
       }
     }
 
-    @Test("scripts are for those who may do all that a script can")
+    @Test("a user may start a script whatever its commands, which are checked one by one")
     func scripts() throws {
       let file = try File(
         """
@@ -116,8 +116,8 @@ extension ServerTests {
         return reply == .ok ? nil : reply.text
       }
       #expect(try dryRun("free") == nil && dryRun("bound") == nil)
-      #expect(try dryRun("reader")?.contains("which could call") == true)
-      #expect(try dryRun("careful")?.contains("which could call") == true)
+      #expect(try dryRun("reader") == nil && dryRun("careful") == nil)
+      #expect(try dryRun("listener")?.contains("to run the 'eval' command") == true)
       for name in ["EVAL_RO", "EVALSHA_RO", "FCALL_RO"] {
         #expect(try dryRun("careful", name) == nil, "\(name)")
       }
@@ -137,14 +137,14 @@ extension ServerTests {
         user default on nopass ~* &* +@all
         user bound on >pw ~a* &* +@all
         """)
-      let server = try FakeServer { $0.usersFile = file.path }
+      let server = try FakeServer(.init(version: .latest)) { $0.usersFile = file.path }
       defer { server.stop() }
       let client = try server.client()
       #expect(try client.ask("SET", "secret", "x") == .ok)
       #expect(try client.ask("AUTH", "bound", "pw") == .ok)
       for command in ["EVAL", "EVAL_RO", "EVALQUIET", "EVALKEYS", "EVALKEYS_RO"] {
         let reply = try client.ask(command, "return redis.call('get', 'secret')", "1", "a{secret}")
-        #expect(reply.isError("NOPERM"), "\(command)")
+        #expect(reply.isError("ERR ACL failure in script"), "\(command): \(reply)")
       }
     }
 
@@ -163,25 +163,24 @@ extension ServerTests {
       #expect(try listener.read() == .array([.bulk("smessage"), .bulk("news"), .bulk("x")]))
     }
 
-    @Test("only scripts of those who may publish anywhere do")
+    @Test("a script publishes only where its user may")
     func publishingScripts() throws {
       let file = try File(
         """
         user default on nopass ~* &* +@all -@dangerous
-        user quiet on >pw ~* &news +@all
+        user quiet on >pw ~* &other +@all
         user mute on >pw ~* &* +@all -publish
-        user bound on >pw ~a* &* +@all
         """)
-      let server = try FakeServer { $0.usersFile = file.path }
+      let server = try FakeServer(.init(version: .latest)) { $0.usersFile = file.path }
       defer { server.stop() }
       let client = try server.client()
       func publish() throws -> Value {
         try client.ask("EVAL", "return redis.call('publish', 'news', 'x')", "0")
       }
       #expect(try publish() == .integer(0))
-      for (index, name) in ["quiet", "mute", "bound"].enumerated() {
+      for (index, name) in ["quiet", "mute"].enumerated() {
         #expect(try client.ask("AUTH", name, "pw") == .ok)
-        #expect(try publish().isError("NOPERM"), "\(name)")
+        #expect(try publish().isError("ERR ACL failure in script"), "\(name)")
         let count = try client.ask("EVAL", "return redis.call('incr', 'a')", "1", "a")
         #expect(count == .integer(index + 1))
       }

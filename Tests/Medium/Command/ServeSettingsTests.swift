@@ -70,6 +70,7 @@ struct ServeSettingsTests {
       "max-memory-policy": "allkeys-lru", "zone": "east",
       "evict-after": "60", "request-timeout": "2.5",
       "password-file": "p", "users-file": "u", "notify-keyspace-events": "Ex",
+      "migrate-tls": "no", "migrate-roots": "m", "http-hosts": "a,b",
       "tls-certificate": "n", "tls-key": "k",
       "tls-roots": "r",
       "tls-client-roots": "c", "cluster-state": "existing", "founding-wait": "1.5",
@@ -97,6 +98,8 @@ struct ServeSettingsTests {
     #expect(settings.clients.announceHost == "db" && settings.clients.announcePort == 17001)
     #expect(settings.node.sentinel == "a:4" && settings.clients.announceSentinelPort == 26379)
     #expect(settings.monitoring.http == "a:5" && settings.monitoring.logFormat == "json")
+    #expect(settings.access.migrateTLS == "no" && settings.access.migrateRoots == "m")
+    #expect(settings.monitoring.httpHosts == "a,b")
     #expect(settings.clients.plainMode == "standalone")
     #expect(settings.clients.notifyKeyspaceEvents == "Ex")
     #expect(settings.access.passwordFile == "p" && settings.clients.announcePlainPort == 16379)

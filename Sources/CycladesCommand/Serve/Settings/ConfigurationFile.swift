@@ -32,7 +32,7 @@ struct ConfigurationFile {
   }
 
   private static let paths = TLSSettings.names.union([
-    "data", "secret-file", "password-file", "users-file",
+    "data", "secret-file", "password-file", "users-file", "migrate-roots",
   ])
 
   let path: String

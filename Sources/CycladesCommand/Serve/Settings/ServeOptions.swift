@@ -235,6 +235,22 @@ struct AccessOptions: ParsableArguments {
       user with all permissions)
       """, valueName: "file"))
   var usersFile: String?
+
+  @Option(
+    help: ArgumentHelp(
+      """
+      Whether MIGRATE connects to its target with TLS: yes or no. (default: yes with \
+      --tls-certificate or --migrate-roots)
+      """, valueName: "choice"))
+  var migrateTLS: String?
+
+  @Option(
+    help: ArgumentHelp(
+      """
+      CA certificates for verifying the targets of MIGRATE. (default: --tls-roots, or else the \
+      system's)
+      """, valueName: "file"))
+  var migrateRoots: String?
 }
 
 /// Threads, leases, leader placement and the I/O backend.

@@ -29,8 +29,8 @@ struct ServeSettings: ParsableArguments {
     "announce-host", "announce-port", "announce-plain-port", "max-clients", "request-timeout",
     "announce-sentinel-port", "plain-mode", "notify-keyspace-events",
     "max-memory", "max-memory-policy", "max-value",
-    "secret-file", "insecure", "password-file", "users-file",
-    "http", "log-format",
+    "secret-file", "insecure", "password-file", "users-file", "migrate-tls", "migrate-roots",
+    "http", "http-hosts", "log-format",
     "reactors", "lease", "leaders", "pipeline-order", "io",
   ])
 
@@ -73,6 +73,8 @@ struct ServeSettings: ParsableArguments {
     take(\.secret.secretFile)
     take(\.access.passwordFile)
     take(\.access.usersFile)
+    take(\.access.migrateTLS)
+    take(\.access.migrateRoots)
     take(\.clients.notifyKeyspaceEvents)
     take(\.tls.tlsCertificate)
     take(\.tls.tlsKey)
@@ -86,6 +88,7 @@ struct ServeSettings: ParsableArguments {
     take(\.tuning.io)
     take(\.node.logLevel)
     take(\.monitoring.http)
+    take(\.monitoring.httpHosts)
     take(\.monitoring.logFormat)
     secret.insecure = secret.insecure || file.secret.insecure
     membership.keepTogether += file.membership.keepTogether
@@ -271,10 +274,12 @@ struct ServeSettings: ParsableArguments {
     }
     if let passwordFile = access.passwordFile {
       configuration.password = try Self.password(in: passwordFile)
+      configuration.passwordFile = passwordFile
     }
     try secret.apply(to: &configuration.reactor)
     configuration.reactor.frameTLS = try tls.forPeers()
     configuration.tls = try tls.forClients()
+    try configureMigrate(&configuration)
     if let maxClients = clients.maxClients { configuration.maximumClients = maxClients }
     if let maxValue = memory.maxValue {
       guard let bytes = parseByteSize(maxValue) else {
@@ -335,6 +340,22 @@ struct ServeSettings: ParsableArguments {
       configuration.reactor.io = choice
     }
     return configuration
+  }
+
+  private func configureMigrate(_ configuration: inout StoreServerConfiguration) throws {
+    let choice = access.migrateTLS?.lowercased()
+    guard [nil, "yes", "no"].contains(choice) else {
+      throw ValidationError("--migrate-tls must be 'yes' or 'no'")
+    }
+    configuration.migratesInClearText = choice == "no"
+    guard choice == "yes" || access.migrateRoots != nil else { return }
+    do {
+      configuration.migrateTLS = try TLS(
+        certificate: tls.tlsCertificate, key: tls.tlsKey, roots: access.migrateRoots ?? tls.tlsRoots
+      )
+    } catch {
+      throw CommandFailure("--migrate-\(access.migrateRoots == nil ? "tls" : "roots"): \(error)")
+    }
   }
 
   private static func password(in path: String) throws -> String {

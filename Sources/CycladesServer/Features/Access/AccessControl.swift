@@ -4,6 +4,10 @@ import CycladesTransport
 import Logging
 
 /// Authentication and ACLs: which user each connection is, and what that user may run.
+///
+/// As in Redis' protected mode, a user without a password is only for clients on loopback, those with
+/// a verified certificate, and insecure nodes. A connection that has shown the cluster's secret has
+/// no user, and may do everything.
 final class AccessControl: Feature {
   let users: Users
   let stored: StoredUsersWatcher
@@ -17,12 +21,15 @@ final class AccessControl: Feature {
   private let clients: Clients
   private let cluster: ClusterView
   private var sessions = ConnectionTable<User>()
-  private var hasSeenReplicatedUsers = false
+  /// The timers that close the connections which have not authenticated yet.
+  private var deadlines = ConnectionTable<Timer>()
+  private let publisher: EditPublisher
   /// The connections that wait for their own change of users.
   private var changing: Set<ConnectionID> = []
 
   /// How long a client may take to authenticate; until then it occupies a connection slot.
   private static let authenticationTimeout = Duration.seconds(30)
+  private static let unauthenticatedReplyBytesMax = 16 << 10
   /// How often the users file is checked for changes.
   private static let reloadInterval = Duration.seconds(1)
 
@@ -33,25 +40,59 @@ final class AccessControl: Feature {
     stored = StoredUsersWatcher(cluster, siblings: siblings)
     denials = DenialLog(cluster)
     startupGate = StartupGate(cluster, stored: stored)
+    publisher = EditPublisher(cluster, users: users, stored: stored)
+    publisher.isChangingUsers = { [unowned self] in !changing.isEmpty }
     stored.onChange = { [unowned self] in adoptStoredUsers() }
   }
 
   /// All users, by name.
   var allUsers: [String: User] { users.all }
 
-  /// Whether a new connection must authenticate.
-  var requiresPassword: Bool { users.implicitUser == nil }
-
   /// The name of a client's user; `default` before it has authenticated.
   func userName(of client: ClientConnection) -> String {
     sessions[client.connection]?.name ?? Users.defaultName
   }
 
-  /// The user with this name and password; `nil` if either is wrong or the user is off.
-  func authenticate(_ name: String, _ password: RawSpan, for client: ClientConnection) -> User? {
-    if let user = users.authenticate(name, password) { return user }
+  /// The user that AUTH or HELLO names; `nil` for a connection that needs none.
+  ///
+  /// - Parameter name: `nil` for the default user.
+  func authenticate(_ name: String?, _ password: RawSpan, for client: ClientConnection)
+    throws(CommandError) -> User?
+  {
+    if client.flags.contains(.hasSecret) { return nil }
+    if name == nil, users.implicitUser != nil, isTrusted(client) {
+      throw .other(
+        "ERR AUTH <password> called without any password configured for the default user. "
+          + "Are you sure your configuration is correct?")
+    }
+    let name = name ?? Users.defaultName
+    let user = users.authenticate(name, password)
+    if let user, user.hasPassword || isTrusted(client) { return user }
     logDenial("auth", of: client.lastCommand?.name ?? "auth", to: name, client)
-    return nil
+    throw .other(
+      user == nil
+        ? "WRONGPASS invalid username-password pair or user is disabled."
+        : Refusals.withoutPassword(name))
+  }
+
+  /// The error for a client that has not authenticated, if the default user has no password.
+  func protectedModeError(for client: ClientConnection) -> String? {
+    users.implicitUser == nil || isTrusted(client)
+      ? nil : Refusals.withoutPassword(Users.defaultName)
+  }
+
+  /// Ends a connection that has never authenticated if its replies pile up. Errors are longer than
+  /// requests, so thousands of such connections would take the buffers of all other clients.
+  func limitReplies(of client: ClientConnection) {
+    guard deadlines[client.connection] != nil,
+      cluster.reactor.queuedBytes(client.connection) > Self.unauthenticatedReplyBytesMax
+    else { return }
+    client.end(isResponding: true)
+  }
+
+  /// Whether a client may be a user that has no password.
+  private func isTrusted(_ client: ClientConnection) -> Bool {
+    client.isOnLoopback || !cluster.configuration.isProtected || cluster.reactor.isSimulated
   }
 
   private func logDenial(
@@ -67,39 +108,25 @@ final class AccessControl: Feature {
     client.flags.subtract([.authenticated, .restricted])
     guard let user else { return _ = sessions.remove(client.connection) }
     sessions.insert(user, for: client.connection)
+    cancelDeadline(of: client)
     client.flags.formUnion(
       user.permissions == nil ? .authenticated : [.authenticated, .restricted])
   }
 
-  /// Checks a request against the client's ACL. Returns the command to run, or `nil` after
-  /// rejecting it.
+  /// Checks a request against the client's ACL. Returns false after rejecting it.
   func authorize(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
-  ) -> Command? {
+  ) -> Bool {
     guard let user = sessions[client.connection],
-      let refusal = user.permissions?.refusal(
-        of: command, arguments, scriptsAreChecked: shardsCheckScripts)
-    else {
-      return confined(command, for: client)
-    }
+      let refusal = user.permissions?.refusal(of: command, arguments)
+    else { return true }
     if case .command = refusal, arguments.count > 1, !command.subcommands.isEmpty,
       !command.subcommands.contains(arguments.string(1).lowercased())
     {
-      client.reject { $0.appendUnknownSubcommand(command, arguments[1]) }
-      return nil
+      return client.reject { $0.appendUnknownSubcommand(command, arguments[1]) }
     }
     logDenial(refusal.logged.reason, of: refusal.logged.object, to: user.name, client)
-    client.reject { $0.appendError(refusal.text(for: user.name)) }
-    return nil
-  }
-
-  /// Whether scripts carry their user's ACL to the shards, which check each command. It never
-  /// reverts, because a queued script relies on it.
-  var shardsCheckScripts: Bool {
-    if !hasSeenReplicatedUsers {
-      hasSeenReplicatedUsers = cluster.map?.version.has(.replicatedUsers) == true
-    }
-    return hasSeenReplicatedUsers
+    return client.reject { $0.appendError(refusal.text(for: user.name)) }
   }
 
   /// The ACL for a client's scripts; `nil` if its user may do everything.
@@ -110,45 +137,50 @@ final class AccessControl: Feature {
     return ScriptPermissions(user: user.name, selectors: permissions.forScripts)
   }
 
-  /// The variant of a script command that keeps to the client's ACL before cluster version 3.
-  ///
-  /// With key patterns, a script may use only its declared keys and may not publish. With other
-  /// limits on publishing, it only may not publish.
-  func confined(_ command: Command, for client: ClientConnection) -> Command {
-    guard command.flags.contains(.script), !shardsCheckScripts,
-      let permissions = sessions[client.connection]?.permissions
-    else {
-      return command
-    }
-    if permissions.restrictsKeys { return command.withKeysGiven ?? command }
-    return permissions.mayPublishAnywhere ? command : command.withoutPublishing ?? command
-  }
-
   // MARK: - Feature
 
   func start() {
     startupGate.start()
+    publisher.update()
     if cluster.configuration.usersFile != nil { scheduleReload() }
   }
 
+  func release() { publisher.stop() }
+
   func connectionOpened(_ client: ClientConnection) {
     if !stored.isCurrent { client.flags.insert(.awaitsUsers) }
+    if cluster.reactor.hasShownSecret(client.connection) {
+      client.flags.formUnion([.hasSecret, .authenticated])
+    }
     logOut(client)
   }
 
   /// Makes a connection the default user's, or gives it some time to authenticate.
   private func logOut(_ client: ClientConnection) {
-    setUser(users.implicitUser, of: client)
-    guard requiresPassword else { return }
-    cluster.reactor.schedule(after: Self.authenticationTimeout) { [weak client] in
-      guard let client, client.isRegistered, !client.flags.contains(.authenticated) else { return }
-      client.reactor.close(client.connection, flush: true)
+    if client.flags.contains(.hasSecret) { return }
+    let user = isTrusted(client) ? users.implicitUser : nil
+    setUser(user, of: client)
+    guard user == nil, deadlines[client.connection] == nil else { return }
+    let timer = cluster.reactor.schedule(after: Self.authenticationTimeout) {
+      [weak self, connection = client.connection] in
+      self?.deadlines.remove(connection)
+      self?.cluster.reactor.close(connection, flush: true)
     }
+    deadlines.insert(timer, for: client.connection)
   }
 
-  func connectionReset(_ client: ClientConnection) { setUser(users.implicitUser, of: client) }
+  private func cancelDeadline(of client: ClientConnection) {
+    if let timer = deadlines.remove(client.connection) { cluster.reactor.cancel(timer) }
+  }
+
+  func connectionReset(_ client: ClientConnection) {
+    if client.flags.contains(.hasSecret) { return }
+    // Pools reset their idle connections, so one that has authenticated gets no new deadline.
+    setUser(isTrusted(client) ? users.implicitUser : nil, of: client)
+  }
 
   func connectionClosed(_ client: ClientConnection) {
+    cancelDeadline(of: client)
     sessions.remove(client.connection)
     changing.remove(client.connection)
     startupGate.connectionClosed(client)
@@ -163,7 +195,10 @@ final class AccessControl: Feature {
 
   /// As in Redis, the connections of a changed user stay open, with the new permissions.
   private func adoptStoredUsers() {
-    users.adopt(stored.users)
+    // An edit that was made before this change must not count as later.
+    reload()
+    users.adopt(stored.users, isCurrent: stored.isCurrent)
+    publisher.update()
     for client in clients.byAge where !client.isKilled {
       let old = sessions[client.connection]
       let new = old.flatMap { users.all[$0.name] }
@@ -197,7 +232,8 @@ final class AccessControl: Feature {
     }
   }
 
-  private func reload() {
+  /// Reads the users file if it has changed.
+  func reload() {
     do {
       try refresh(isForced: false)
     } catch {
@@ -213,15 +249,11 @@ final class AccessControl: Feature {
 
   /// Reloads the users file, and disconnects the clients of changed or removed users.
   private func refresh(isForced: Bool) throws(AccessError) {
-    guard let changed = try users.refresh(isForced: isForced) else { return }
-    logger?.notice("users file reloaded", metadata: ["users": "\(users.configured.count)"])
-    for name in changed where users.isOverridden(name) && !isForced {
-      logger?.warning(
-        """
-        a user's line in the users file has no effect, because an ACL command has changed the \
-        user; run ACL LOAD to apply the line, or ACL DELUSER to remove the user
-        """, metadata: ["user": "\(name)"])
+    guard try users.refresh(at: cluster.reactor.wallClockMilliseconds, isForced: isForced) else {
+      return
     }
+    logger?.notice("users file reloaded", metadata: ["users": "\(users.configured.count)"])
+    publisher.update()
     for client in clients.byAge where !client.isKilled {
       if let user = sessions[client.connection], users.all[user.name] !== user {
         disconnect(client)

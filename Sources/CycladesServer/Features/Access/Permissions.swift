@@ -38,15 +38,13 @@ final class Permissions: Sendable {
     case channel(String)
     /// SORT would read keys that are not among its arguments.
     case sorting
-    /// A script could call this command, which the user may not run.
-    case script(String)
 
     /// The error reply, in Redis' words if it has any.
     func text(for user: String) -> String {
       switch self {
       case .key: "NOPERM No permissions to access a key"
       case .channel: "NOPERM No permissions to access a channel"
-      case .command, .sorting, .script: "NOPERM \(explanation(for: user))"
+      case .command, .sorting: "NOPERM \(explanation(for: user))"
       }
     }
 
@@ -58,7 +56,6 @@ final class Permissions: Sendable {
         case .key(let name): "to access the '\(name)' key"
         case .channel(let name): "to access the '\(name)' channel"
         case .sorting: "for BY and GET with all keys"
-        case .script(let name): "to run scripts, which could call '\(name)'"
         }
       return "User \(user) has no permissions \(action)"
     }
@@ -66,7 +63,7 @@ final class Permissions: Sendable {
     /// The `reason` and `object` of ACL LOG.
     var logged: (reason: String, object: String) {
       switch self {
-      case .command(let name), .script(let name): ("command", name)
+      case .command(let name): ("command", name)
       case .key(let name): ("key", name)
       case .channel(let name): ("channel", name)
       case .sorting: ("command", "sort")
@@ -84,10 +81,6 @@ final class Permissions: Sendable {
   private let keys: [KeyPattern]?
   private let channels: [GlobPattern]?
   private let channelNames: Set<[UInt8]>
-  /// Why the user may not run scripts before cluster version 3; `nil` if it may.
-  private let scriptRefusal: Refusal?
-  /// The same for read-only scripts.
-  private let readingScriptRefusal: Refusal?
   /// The rules in parentheses, each of which may allow what these do not.
   private let selectors: [Permissions]
   /// These rules and the selectors, for shards to check the commands of scripts.
@@ -180,28 +173,9 @@ final class Permissions: Sendable {
       uses[Int(command.code)] = command.keyUses
     }
     (self.codes, self.uses) = (codes, uses)
-    // SORT and KEYS are `@dangerous` only for their cost, which a script's step budget bounds.
-    let missing = Command.all.filter { command in
-      command.isForScripts && !command.accessCategories.contains("dangerous")
-        && !names.isSuperset(of: command.accessNames)
-    }
-    scriptRefusal = missing.first.map { .script($0.name) }
-    readingScriptRefusal = missing.first(where: \.isReadOnly).map { .script($0.name) }
   }
 
   // MARK: - Checking
-
-  /// Whether the user may publish to every channel. If not, its scripts may not publish at all.
-  var mayPublishAnywhere: Bool {
-    ([self] + scriptSelectors).allSatisfy {
-      $0.channels == nil && $0.names.isSuperset(of: ["publish", "spublish"])
-    }
-  }
-
-  /// Whether some keys are off limits. If so, the user's scripts may use only their declared keys.
-  var restrictsKeys: Bool { keys != nil || scriptSelectors.contains { $0.keys != nil } }
-
-  private var scriptSelectors: [Permissions] { selectors.filter { $0.readingScriptRefusal == nil } }
 
   /// Whether the user may run a keyless command, or a `command|subcommand`.
   func allows(command name: String) -> Bool {
@@ -215,32 +189,19 @@ final class Permissions: Sendable {
   }
 
   /// Why a request is refused; `nil` when it is not.
-  ///
-  /// - Parameter scriptsAreChecked: whether shards check the commands that scripts call.
-  func refusal(of command: Command, _ arguments: borrowing Arguments, scriptsAreChecked: Bool)
-    -> Refusal?
-  {
-    guard var refusal = ownRefusal(of: command, arguments, scriptsAreChecked) else { return nil }
+  func refusal(of command: Command, _ arguments: borrowing Arguments) -> Refusal? {
+    guard var refusal = ownRefusal(of: command, arguments) else { return nil }
     for selector in selectors {
-      guard let other = selector.ownRefusal(of: command, arguments, scriptsAreChecked) else {
-        return nil
-      }
+      guard let other = selector.ownRefusal(of: command, arguments) else { return nil }
       // A selector that allows the command has the more precise reason.
       if case .command = refusal { refusal = other }
     }
     return refusal
   }
 
-  private func ownRefusal(
-    of command: Command, _ arguments: borrowing Arguments, _ scriptsAreChecked: Bool
-  ) -> Refusal? {
+  private func ownRefusal(of command: Command, _ arguments: borrowing Arguments) -> Refusal? {
     let code = Int(command.code)
     if !codes[code], let refused = refusedName(of: command, arguments) { return .command(refused) }
-    if command.flags.contains(.script), !scriptsAreChecked,
-      let refusal = command.isReadOnly ? readingScriptRefusal : scriptRefusal
-    {
-      return refusal
-    }
     if let keys, command.hasKeys {
       var uses = uses[code]
       // The command table lists all that SET may do, but it reads only with GET.

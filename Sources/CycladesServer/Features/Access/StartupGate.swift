@@ -38,6 +38,8 @@ final class StartupGate {
     let isDiagnostic =
       Self.diagnostics.contains(command.name)
       || Self.diagnostics.contains(command.fullName(client.lastSubcommand))
+    // The secret does not depend on the users.
+    if isDiagnostic, client.flags.contains(.hasSecret) { return nil }
     let since = waitingSince[client.connection] ?? cluster.reactor.now
     let deadline = max(since + cluster.configuration.timeout, diagnosticsAt ?? since)
     let (isOpen, isLate) = (isOpen(forDiagnostic: isDiagnostic), cluster.reactor.now >= deadline)

@@ -38,8 +38,7 @@ final class StoredUsersWatcher: IterationFeature {
     self.cluster = cluster
     self.siblings = siblings
     hasMapGroup = cluster.share.has(cluster.mapGroup)
-    isCurrent =
-      cluster.rebalancer == nil || !cluster.configuration.supportedVersion.has(.replicatedUsers)
+    isCurrent = cluster.rebalancer == nil
     expectedUntil = cluster.reactor.now
   }
 
@@ -109,9 +108,7 @@ final class StoredUsersWatcher: IterationFeature {
   }
 
   private func learnRequiredRevision() {
-    guard !isCurrent else { return }
-    if cluster.isKnownToBeBelow(VersionGate.replicatedUsers.version) { return required = 0 }
-    guard !isReadingMap else { return }
+    guard !isCurrent, !isReadingMap else { return }
     isReadingMap = true
     cluster.readMap { [weak self] outcome in
       guard let self else { return }
@@ -148,21 +145,5 @@ final class StoredUsersWatcher: IterationFeature {
     notice.append(NoticeKind.users.rawValue)
     notice.append(littleEndian: users.revision)
     cluster.host.notify(notice.bytes.rawSpan)
-  }
-}
-
-extension ClusterView {
-  /// Whether the cluster cannot have reached a version, which it does only after all its nodes
-  /// require it.
-  fileprivate func isKnownToBeBelow(_ version: ClusterVersion) -> Bool {
-    guard let host = (host as? SharedHost)?.host ?? host as? ReplicaHost else { return true }
-    let hasOlderPeer = host.peers.contains { peer in
-      peer.isConnected
-        && host.compatibility(of: peer.node)?.supportedVersion ?? .max < version.rawValue
-    }
-    // A new data folder requires nothing, whatever the version of its cluster.
-    let isOlderFolder =
-      host.origin != nil && host.compatibility(of: id)?.requiredVersion ?? .max < version.rawValue
-    return hasOlderPeer || isOlderFolder
   }
 }

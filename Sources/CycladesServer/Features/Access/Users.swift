@@ -1,6 +1,5 @@
 import CycladesReplication
 import CycladesStore
-import FoundationEssentials
 
 /// An ACL user.
 final class User: Sendable {
@@ -14,6 +13,9 @@ final class User: Sendable {
     self.rules = rules
     permissions = Permissions.make(rules)
   }
+
+  /// Whether logging in as this user proves anything.
+  var hasPassword: Bool { !rules.needsNoPassword }
 
   /// Whether a password is one of the user's; the duration does not reveal which.
   func accepts(_ guess: PasswordHash) -> Bool {
@@ -74,7 +76,7 @@ extension UserRules {
 /// ```
 ///
 /// The file is reloaded when it changes; one with errors changes nothing. A user that the cluster
-/// map has, because an ACL command changed it, takes precedence over the file's.
+/// map has, because an ACL command changed it, takes precedence until its line is edited.
 ///
 /// Each reactor has its own instance.
 final class Users {
@@ -85,26 +87,43 @@ final class Users {
   private(set) var all: [String: User] = [:]
   /// The users of the file, or the default user if there is none.
   private(set) var configured: [String: UserRules]
-  private var stored = StoredUsers()
+  private(set) var edits: FileEdits
+  let recordAtStart: FileEdits.Record?
+  private var overrides = UserOverrides(StoredUsers())
   private let path: String?
   private let password: String?
-  private var version: Version?
+  private let passwordFile: String?
+  private var version: FileVersion?
 
+  /// - Parameter isSimulated: whether there is no real data folder.
   /// - Throws: `ServerError`, naming the invalid line.
-  init(_ configuration: StoreServerConfiguration) throws {
+  init(_ configuration: StoreServerConfiguration, isSimulated: Bool) throws {
     path = configuration.usersFile
     password = configuration.password.flatMap { $0.isEmpty ? nil : $0 }
+    passwordFile = configuration.passwordFile
     configured = [Self.defaultName: UserRules(password: password)]
-    if let path {
-      version = Self.version(of: path)
-      do {
-        configured = try Self.read(path, password)
-      } catch {
-        throw ServerError(.badConfiguration, "users: \(error)")
-      }
+    version = path.flatMap(FileVersion.init)
+    do {
+      if let path { configured = try Self.read(path, password) }
+    } catch {
+      throw ServerError(.badConfiguration, "users: \(error)")
     }
+    do {
+      recordAtStart = isSimulated ? nil : try FileEdits.Record.read(in: configuration.directory)
+    } catch {
+      throw ServerError(.startFailed, "users: \(error)")
+    }
+    let changedAt = [version, passwordFile.flatMap(FileVersion.init)].compactMap { $0?.changedAt }
+    let nanoseconds = changedAt.max() ?? microsecondsSinceEpoch() * 1000
+    edits = FileEdits(
+      configured, since: recordAtStart, changedAt: UInt64(clamping: nanoseconds / 1_000_000))
+    // A node that is started without its files must not take the cluster's password away.
+    if !hasFiles { edits.settle(Self.defaultName) }
     update(configured.keys)
   }
+
+  /// Whether the node was given a users file or a password.
+  var hasFiles: Bool { path != nil || password != nil }
 
   /// The user of a new connection; `nil` if it must authenticate.
   var implicitUser: User? {
@@ -119,59 +138,98 @@ final class Users {
     return user
   }
 
-  /// The rules of a user if the cluster map has these users; `nil` if there is no such user.
-  func rules(of name: String, given stored: StoredUsers) -> UserRules? {
-    guard let definition = stored.definitions[Array(name.utf8)] else { return configured[name] }
-    return definition.isEmpty ? nil : UserRules(stored: definition)
+  /// The rules of a user if the cluster map has these overrides; `nil` if there is no such user.
+  func rules(of name: String, given overrides: UserOverrides) -> UserRules? {
+    guard let override = overrides[name], !edits.supersedes(override, of: name) else {
+      return configured[name]
+    }
+    return override.rules
   }
 
-  /// Whether the cluster map overrides what the file says of a user.
-  func isOverridden(_ name: String) -> Bool { stored.definitions[Array(name.utf8)] != nil }
+  /// Whether the default user has other passwords than the files give it.
+  var isPasswordOverridden: Bool {
+    all[Self.defaultName]?.rules.passwords != configured[Self.defaultName]?.passwords
+  }
 
   /// Puts the users of the cluster map in force.
-  func adopt(_ new: StoredUsers) {
-    let changed = Set(stored.definitions.keys).union(new.definitions.keys)
-      .filter { stored.definitions[$0] != new.definitions[$0] }
-    stored = new
-    update(changed.map { String(decoding: $0, as: UTF8.self) })
+  ///
+  /// - Parameter isCurrent: false while they may be older than those that this node knew before.
+  func adopt(_ stored: StoredUsers, isCurrent: Bool) {
+    let (old, new) = (overrides, UserOverrides(stored))
+    overrides = new
+    if isCurrent { edits.note(new) }
+    update(Set(old.names).union(new.names).filter { old[$0] != new[$0] })
   }
 
-  /// Reloads the file, and returns the names whose lines have changed; `nil` if the file has not.
+  /// Reloads the file, and returns whether it has changed.
   ///
+  /// - Parameter time: milliseconds since 1970.
   /// - Throws: `AccessError`, once per version of the file unless `isForced`. The previous users
   ///   stay in effect.
-  func refresh(isForced: Bool = false) throws(AccessError) -> [String]? {
-    guard let path else { return nil }
-    let version = Self.version(of: path)
-    guard version != self.version || isForced else { return nil }
+  func refresh(at time: UInt64, isForced: Bool) throws(AccessError) -> Bool {
+    guard let path else { return false }
+    let version = FileVersion(of: path)
+    guard version != self.version || isForced else { return false }
     self.version = version
     let new = try Self.read(path, password)
     let changed = Set(configured.keys).union(new.keys).filter { configured[$0] != new[$0] }
     configured = new
+    for name in changed { edits.note(new[name], of: name, at: time) }
     update(changed)
-    return changed.sorted()
+    return true
   }
 
   private func update(_ names: some Sequence<String>) {
     for name in names {
-      let rules = rules(of: name, given: stored)
+      let rules = rules(of: name, given: overrides)
       if rules != all[name]?.rules { all[name] = rules.map { User(name, $0) } }
     }
   }
 
-  /// Identifies a version of the file. The modification time alone is too coarse.
-  private struct Version: Equatable {
-    var file: UInt64?
-    var byteCount: UInt64?
-    var date: Date?
+  // MARK: - Changing the cluster map
+
+  /// The changes by which an ACL command defines a user, or deletes it if `rules` is `nil`.
+  func changes(
+    setting name: String, to rules: UserRules?, in overrides: UserOverrides, at time: UInt64
+  ) -> [StoredUsers.Change] {
+    let line = stagedLine(of: name) ?? edits.line(of: name)
+    // Only a user that some node's file has must be hidden.
+    let lines = [line, overrides[name]?.stamp?.line ?? line]
+    if rules == nil, lines.allSatisfy({ $0 == FileEdits.noLine }) {
+      return overrides.changes(removing: name)
+    }
+    let time = max(time, (edits.pending[name] ?? 0) + 1)
+    return overrides.changes(setting: name, to: rules, at: time, line: line)
   }
 
-  private static func version(of path: String) -> Version? {
-    guard let found = try? FileManager.default.attributesOfItem(atPath: path) else { return nil }
-    return Version(
-      file: found[.systemFileNumber] as? UInt64,
-      byteCount: found[.size] as? UInt64, date: found[.modificationDate] as? Date)
+  /// The digest of the default user that the next start will read, if the password file has been
+  /// edited. A command is later than that edit too.
+  private func stagedLine(of name: String) -> String? {
+    guard name == Self.defaultName, configured[name] == UserRules(password: password),
+      let passwordFile, FileVersion(of: passwordFile)?.isRegular == true,
+      let text = try? TextFile.read(passwordFile, kind: "password file")
+    else { return nil }
+    return UserOverrides.Stamp.digest(of: UserRules(password: String(TextFile.lines(of: text)[0])))
   }
+
+  /// The users whose lines were edited after their overrides, and the changes that store the lines.
+  func supersededOverrides() -> (names: [String], changes: [StoredUsers.Change]) {
+    let later = edits.pending.sorted { $0.key < $1.key }.filter { name, _ in
+      overrides[name].map { edits.supersedes($0, of: name) } ?? false
+    }
+    let changes = later.flatMap { name, time in
+      overrides.changes(setting: name, to: configured[name], at: time, line: edits.line(of: name))
+    }
+    return (later.map(\.key), changes)
+  }
+
+  /// The cluster map reflects all edits.
+  func settleEdits() {
+    for name in edits.pending.keys { edits.settle(name) }
+    edits.note(overrides)
+  }
+
+  // MARK: - Parsing
 
   private static func read(_ path: String, _ password: String?) throws(AccessError) -> [String:
     UserRules]

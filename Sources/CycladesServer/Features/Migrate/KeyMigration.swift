@@ -40,8 +40,8 @@ final class KeyMigration {
     let parser = RequestParser()
     for name in request.isCopy ? ["dump"] : ["dump", "del"] {
       for key in request.keys {
-        let command = parser.with(name, key) { client.node.access.authorize($0, $1, for: client) }
-        if command == nil { return }
+        let isAllowed = parser.with(name, key) { client.node.access.authorize($0, $1, for: client) }
+        if !isAllowed { return }
       }
     }
     let shards = Set(request.keys.map { cluster.table.shard(of: $0.rawSpan) })
@@ -90,8 +90,10 @@ final class KeyMigration {
       sent.append(index)
     }
     if sent.isEmpty { return finish { $0.appendSimple("NOKEY") } }
-    MigrateTarget.send(commands, to: request.address, timeout: request.timeout, cluster.reactor) {
-      [self] result in
+    MigrateTarget.send(
+      commands, to: request.address, tls: cluster.configuration.targetTLS, timeout: request.timeout,
+      cluster.reactor
+    ) { [self] result in
       switch result {
       case .failure(let failure): finish { $0.appendError(failure.message) }
       case .success(let errors):

@@ -7,11 +7,18 @@ import CycladesTransport
 final class MigrateTarget: Endpoint {
   enum Failure: Error {
     case connecting, reading
+    /// Connecting, which includes the handshake.
+    case connectingWithTLS(CloseReason)
 
-    /// In Redis' words.
+    /// Begins with Redis' words.
     var message: String {
-      "IOERR error or timeout "
-        + (self == .connecting ? "connecting to the client" : "reading to target instance")
+      switch self {
+      case .connecting: "IOERR error or timeout connecting to the client"
+      case .reading: "IOERR error or timeout reading to target instance"
+      case .connectingWithTLS(let reason):
+        "\(Self.connecting.message) with TLS: \(reason). The target needs a certificate for its "
+          + "host under --migrate-roots or --tls-roots. If it has no TLS, set --migrate-tls no"
+      }
     }
   }
 
@@ -21,6 +28,7 @@ final class MigrateTarget: Endpoint {
   private let reactor: Reactor
   private let timeout: Duration
   private let commands: [[[UInt8]]]
+  private let usesTLS: Bool
   private var completion: Completion?
   private var errors: [String?] = []
   private var isOpen = false
@@ -29,13 +37,13 @@ final class MigrateTarget: Endpoint {
 
   /// - Parameter timeout: how long the target may neither read nor reply.
   static func send(
-    _ commands: [[[UInt8]]], to address: String, timeout: Duration, _ reactor: Reactor,
+    _ commands: [[[UInt8]]], to address: String, tls: TLS?, timeout: Duration, _ reactor: Reactor,
     _ completion: @escaping Completion
   ) {
-    let target = MigrateTarget(commands, timeout, reactor, completion)
+    let target = MigrateTarget(commands, usesTLS: tls != nil, timeout, reactor, completion)
     let receiver = Receiver<SocketAddress?> { address in
       guard let address else { return completion(.failure(.connecting)) }
-      _ = reactor.connect(to: address, timeout: timeout, endpoint: target)
+      _ = reactor.connect(to: address, tls: tls, timeout: timeout, endpoint: target)
     }
     // Resolving a name blocks.
     let isStarted = startThread(name: "resolver") { [mailbox = reactor.mailbox] in
@@ -46,9 +54,10 @@ final class MigrateTarget: Endpoint {
   }
 
   private init(
-    _ commands: [[[UInt8]]], _ timeout: Duration, _ reactor: Reactor,
+    _ commands: [[[UInt8]]], usesTLS: Bool, _ timeout: Duration, _ reactor: Reactor,
     _ completion: @escaping Completion
   ) {
+    self.usesTLS = usesTLS
     (self.commands, self.timeout, self.reactor, self.completion) = (
       commands, timeout, reactor, completion
     )
@@ -81,7 +90,9 @@ final class MigrateTarget: Endpoint {
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
-    completion.take()?(.failure(isOpen ? .reading : .connecting))
+    let connecting = usesTLS ? Failure.connectingWithTLS(reason) : .connecting
+    // In TLS 1.3, a target refuses this node's certificate only after the connection has opened.
+    completion.take()?(.failure(isOpen && reason != .tlsFailed ? .reading : connecting))
   }
 
   private func closeIfIdle(_ connection: ConnectionID) {

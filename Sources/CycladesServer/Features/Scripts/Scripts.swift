@@ -51,7 +51,7 @@ final class Scripts {
   var libraries: FunctionLibraries? { cluster.map?.functions }
 
   /// Whether scripts are sent with a `ScriptContext`.
-  var sendsContext: Bool { access.shardsCheckScripts }
+  var sendsContext: Bool { true }
 
   /// The error for a script that is refused whatever it does.
   func refusal(of source: RawSpan) -> String? {
@@ -246,7 +246,7 @@ final class Scripts {
       }
       return true
     }
-    return body(access.confined(call.command, for: client), parser.arguments(of: bytes.rawSpan))
+    return body(call.command, parser.arguments(of: bytes.rawSpan))
   }
 
   // MARK: - Names
