@@ -684,11 +684,11 @@ built-ladder: setup $(LADDER_MACRO:%=built-%)
 	@$(call optimised,benchmarks $(LADDER_MACRO),ladder)
 
 .PHONY: bench
-ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping failover network paxos propose ring transport mapreduce tables swift-jobs),)
+ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping secret failover network paxos propose ring transport mapreduce tables swift-jobs),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build ## Measure beside peers; ARGS=quick stops after one screen. Or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, failover, network, paxos, propose, ring, transport, mapreduce, tables or swift-jobs.
+bench: build ## Measure beside peers; ARGS=quick stops after one screen. Or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, secret, failover, network, paxos, propose, ring, transport, mapreduce, tables or swift-jobs.
 	@.ci/setup plots "$(TOOLS)/plots"
 	@.ci/setup valkey "$(TOOLS)/valkey" || echo 'warning: comparing with redis-server instead' >&2
 	@exec env $(BENCH) --prepare $(ARGS)
@@ -740,6 +740,11 @@ bench-client: build bench-tools ## The Swift client's part of `make bench`.
 bench-scraping: build ## Measure what scraping every second and an open page cost.
 	@.ci/setup redis
 	@$(BENCH_PYTHON) python3 Benchmarks/suite/scraping.py $(ARGS)
+
+.PHONY: bench-secret
+bench-secret: build built-ladder ## Measure what the cluster's secret costs; ARGS="--baseline FOLDER" compares another build.
+	@.ci/setup redis
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/secret_cost.py $(ARGS)
 
 .PHONY: bench-shards
 bench-shards: build ## Measure ordered pipelines and transactions across shards; ARGS="--baseline OTHER_BINARY".
