@@ -40,8 +40,10 @@ public struct ReplicatedConfiguration: Sendable {
   /// exists: such a node then starts only while another runs it.
   public var mayFound = true
   /// How long founders with empty data folders wait for the other founders, before a majority of them
-  /// founds the cluster.
-  public var foundingWait = HostConfiguration.usualFoundingWait
+  /// founds the cluster. With `nil`, the default, only all of them found it.
+  ///
+  /// Set it for a first start only: a missing founder may have the data of an existing cluster.
+  public var foundingWait: Duration?
   /// For `Sharded` and actors: this node's failure zone, which it sets at each start. The replicas of
   /// a shard are spread over zones. `nil` keeps the zone that the cluster has for it.
   public var zone: String?
@@ -103,7 +105,7 @@ public struct ReplicatedConfiguration: Sendable {
   /// Whether the app version waits for `ShardAccess.holdAppVersion(false)`.
   package var holdsAppVersion = false
   /// What `findCluster` has found for an empty data folder.
-  var search: ClusterSearch.Verdict?
+  var search: FoundingStart?
   /// Set during a start; see `beginStart`.
   var monitor: AppMonitor?
   /// Whether errors name variables instead of fields.
@@ -176,7 +178,7 @@ public struct ReplicatedConfiguration: Sendable {
     try require(zone?.utf8.count ?? 0 <= 255, "`zone` may have at most 255 bytes")
     try require(Self.weights.contains(weight ?? 1), "`weight` must be between 0.01 and 100")
     try require(
-      (.zero ... .seconds(86_400)).contains(foundingWait),
+      (.zero ... .seconds(86_400)).contains(foundingWait ?? .zero),
       "`foundingWait` must be from zero to a day")
     try require(requestTimeout > .zero, "`requestTimeout` must be positive")
     try require(

@@ -38,8 +38,10 @@ public struct StoreServerConfiguration: Sendable {
   /// exists: such a node then starts only while another runs it.
   public var mayFound = true
   /// How long founders with empty data folders wait for the other founders, before a majority of them
-  /// founds the cluster.
-  public var foundingWait = HostConfiguration.usualFoundingWait
+  /// founds the cluster. With `nil`, the default, only all of them found it.
+  ///
+  /// Set it for a first start only: a missing founder may have the data of an existing cluster.
+  public var foundingWait: Duration?
   /// The address of the cluster port, for Redis Cluster clients. Port 0 picks a free port.
   ///
   /// MOVED sends clients to this node's host in ``peers``, so listen there or on all addresses,

@@ -6,9 +6,9 @@ import Testing
 @testable import CycladesActors
 
 extension LoopbackNodes {
-  func startTills(_ count: UInt32 = 3) async throws -> [ActorCluster] {
+  func startTills() async throws -> [ActorCluster] {
     var clusters: [ActorCluster] = []
-    for node in 1...count { clusters.append(try await start(node, [Till.self])) }
+    for node: UInt32 in 1...3 { clusters.append(try await start(node, [Till.self])) }
     return clusters
   }
 

@@ -105,11 +105,11 @@ struct ClusterIdentityTests {
   @Test("the wait for founders ends with the last one or its time, but not beside a rival")
   func wait() {
     var wait = FoundingWait(for: [2, 3], lasting: 100, mayFound: true, now: 0)
-    wait.met(2)
+    wait.heard(2)
     #expect(wait.reason(now: 99) == .absent([3]) && wait.reason(now: 100) == nil)
     wait.noteRival(3)
     #expect(wait.reason(now: 1000) == .rival(3))
-    wait.met(3)
+    wait.heard(3)
     #expect(wait.reason(now: 1) == nil)
     #expect(FoundingWait(for: [], lasting: 0, mayFound: false, now: 0).reason(now: 1) == .forbidden)
   }
@@ -128,7 +128,7 @@ struct ClusterIdentityTests {
 
   @Test("the only copy of the data survives a late founder and a lost folder")
   func onlyCopy() throws {
-    let trio = try blankTrio()
+    let trio = try blankTrio { $0.foundingWait = .zero }
     for index in [0, 1] { try trio.restart(index) }
     try trio.run(for: .seconds(2))
     for _ in 0..<5 { trio.submit() }
@@ -162,6 +162,24 @@ struct ClusterIdentityTests {
       #expect(trio.hosts[0].groups[0].commit > 0)
       try trio.stop()
     }
+  }
+
+  @Test(
+    "no group begins without a founder, not even one that a single node could lead",
+    arguments: [
+      GroupConfiguration(id: 1, members: [1]),
+      GroupConfiguration(id: 1, members: [1, 2], acceptances: 2),
+    ])
+  func allFounders(group: GroupConfiguration) throws {
+    let trio = try blankTrio { $0.groups.append(group) }
+    for index in [0, 1] { try trio.restart(index) }
+    try trio.run(for: .seconds(20))
+    #expect(trio.hosts[0].groups.allSatisfy { $0.ballot == .zero })
+    #expect(trio.hosts[0].noLeaderExplanation.contains("founders, nodes [3]"))
+    try trio.restart(2)
+    try trio.run(for: .seconds(2))
+    #expect(trio.hosts[0].groups.allSatisfy { $0.commit > 0 })
+    try trio.stop()
   }
 
   @Test("founders that may not found stay blank")

@@ -15,7 +15,14 @@ struct PeerRefusalTests {
     let replica = try await cluster.start(0)
     var stranger = cluster.configurations[1]
     switch flaw {
-    case "another cluster": stranger.cluster = "another"
+    case "another cluster":
+      stranger.cluster = "another"
+      let error = await #expect(throws: ReplicationError.self) { [stranger] in
+        _ = try await Replica.start(stranger, logger: quietLogger()) { Counter() }
+      }
+      #expect(error?.message.contains("it belongs to another cluster") == true)
+      // A joining node founds nothing, so it may start.
+      stranger.isJoining = true
     case "other founders": stranger.founders = [stranger.node]
     default:
       // It listens where node 2 should, and looks for node 2 where node 1 is.

@@ -120,7 +120,7 @@ struct ReplicaTests {
 
   @Test("without a quorum nothing is answered, and with it again everything is")
   func quorumLost() async throws {
-    let cluster = try CounterCluster()
+    let cluster = try CounterCluster(2)
     var configuration = cluster.configurations[0]
     configuration.limits.timeoutNanoseconds = 700_000_000
     let first = try await Replica.start(configuration, logger: quietLogger()) { Counter() }

@@ -111,11 +111,11 @@ final class ReplicaWorld {
   ) throws -> [NodeID] {
     if let known = try configuration.knownFounders() { return known }
     guard configuration.isJoining else { return configuration.founders }
-    var found: Result<ReplicaAnnouncement, ReplicationError>?
-    FounderDiscovery(
-      try configuration.host(founders: []), names: configuration.peerNames,
-      timeout: .milliseconds(300), resolver: resolver, reactor: reactor
-    ) { found = $0 }.start()
+    var found: Result<FoundingStart, ReplicationError>?
+    FoundingInquiry(
+      joining: try configuration.host(founders: []), names: configuration.peerNames,
+      timeout: .milliseconds(300)
+    ).ask(on: reactor, resolver: resolver, logger: quietLogger()) { found = $0 }
     try run(for: .seconds(5)) { found != nil }
     return try found!.get().founders
   }

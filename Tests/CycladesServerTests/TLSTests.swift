@@ -33,7 +33,12 @@ extension ServerTests {
       let cluster = try TestCluster(tls: [one: known, two: known, stranger: strange])
       for node in [one, two] { cluster.adjust[node] = { $0.foundingWait = .zero } }
       do {
-        for node in TestCluster.nodes { try cluster.start(node) }
+        for node in [one, two] { try cluster.start(node) }
+        let refusal = #expect(throws: ServerError.self) { try cluster.start(stranger) }
+        #expect(refusal.map { "\($0)".contains("rejects it") } == true)
+        // A joining node founds nothing, so it may start.
+        cluster.adjust[stranger] = { $0.isJoining = true }
+        try cluster.start(stranger)
         var configuration = StoreClientConfiguration()
         configuration.tls = known
         let client = try await StoreClient.connect(

@@ -155,7 +155,7 @@ def cart_server(program):
 
     with Processes() as alone:
         waiting = alone.start(program, 2, cwd=alone.folder)
-        wait_for(lambda: "waiting for a running member" in waiting.log.read_text(), "a node without a cluster")
+        wait_for(lambda: "waiting for the other founders" in waiting.log.read_text(), "a node without a cluster")
         waiting.terminate()
         expect(waiting.wait(TIMEOUT), 0)
 

@@ -229,6 +229,23 @@ class OneShard(LabTest):
         self.start(1)
         self.assertEqual(wait_for(lambda: self.client(1).get("treasure"), ignoring=redis.RedisError), b"gold")
 
+    def test_wiped_founders_wait_for_the_third(self):
+        self.found()
+        self.client(1).set("treasure", "gold")
+        self.kill(*LAB.machines)
+        for machine in "12":
+            (self.processes.folder / machine).rename(self.processes.folder / f"volume-{machine}")
+        self.start(1, 2)
+        wait_for(lambda: "founders, nodes [3]" in self.nodes[1].log.read_text(), "the notice")
+        self.assertRaises(redis.RedisError, self.client(1).get, "treasure")
+        self.assertEqual((probe(1, "/livez"), probe(1, "/readyz")), (200, 503))
+        self.kill(1, 2)
+        for machine in "12":
+            shutil.rmtree(self.processes.folder / machine)
+            (self.processes.folder / f"volume-{machine}").rename(self.processes.folder / machine)
+        self.start(1, 2)
+        self.assertEqual(wait_for(lambda: self.client(1).get("treasure"), ignoring=redis.RedisError), b"gold")
+
     def test_an_existing_cluster_is_not_founded(self):
         self.start(2, 3, flags=["--cluster-state=existing", "--founding-wait=2"])
         for node in self.nodes.values():

@@ -18,7 +18,7 @@ struct ServeCommand: AsyncParsableCommand {
       127.0.0.1:6379 and keeps its data in ./cyclades-data. Use --plain and --data to change that.
 
       The founding nodes of a cluster must all have the same --cluster, --peers, --shards and \
-      --spare-shards. Later nodes use --join.
+      --spare-shards. A new cluster serves once all of them have started. Later nodes use --join.
 
       Every setting can be a flag, or a line 'name value' or 'name = value' in the --config file. \
       Flags override the file.

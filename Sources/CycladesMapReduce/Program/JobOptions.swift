@@ -25,7 +25,7 @@ enum JobOptions {
   ]) { $1 }
   /// The options of `node`.
   static let node = secret.merging([
-    "ledger": .one, "node": .one, "peers": .one, "listen": .one,
+    "ledger": .one, "node": .one, "peers": .one, "listen": .one, "founding-wait": .one,
   ]) { $1 }
   /// The options of `worker`.
   static let worker = secret.merging([
@@ -142,8 +142,10 @@ enum JobOptions {
           .usage, "--peers: invalid entry '\(item)'; expected ID=HOST:PORT with a unique ID")
       }
     }
-    return ReplicaConfiguration(
+    var configuration = ReplicaConfiguration(
       cluster: "mapreduce", node: NodeID(node), peers: peers,
       directory: try arguments.required("ledger"))
+    configuration.foundingWait = try arguments.number("founding-wait").map { .seconds($0) }
+    return configuration
   }
 }

@@ -83,6 +83,7 @@ public enum JobProgram {
         JOB [ARGUMENT...] --input PATH... --output DIR [OPTION...]
             Run a job.
         node --ledger DIR [--node ID --peers ID=HOST:PORT,...] [--listen HOST:PORT]
+             [--founding-wait SECONDS]
             Run a cluster node that keeps its job log in DIR.
         worker --cluster HOST:PORT [--listen HOST:PORT] [--memory SIZE] [--spill DIR]
                [--shared DIR]... [--max-jobs N] [--allow-commands]

@@ -26,15 +26,15 @@ package struct AppRestore: Sendable {
 
   /// Does not even open the backup if the node gets its state from a running cluster.
   ///
-  /// - Parameter check: Makes the `FoundingCheck` of a configuration.
+  /// - Parameter inquiry: Makes the `FoundingInquiry` of a configuration.
   package func run(
     _ host: HostConfiguration, reactor: ReactorConfiguration, logger: Logger,
-    check: (HostConfiguration) throws -> FoundingCheck?
+    inquiry: (HostConfiguration) throws -> FoundingInquiry?
   ) async throws {
     func mustJoin(as source: FoundingSource) async throws -> Bool {
       var host = host
       host.givenSource = source
-      return try await check(host)?.mustJoin(reactor: reactor, logger: logger) ?? false
+      return try await inquiry(host)?.ask(reactor: reactor, logger: logger).isJoining ?? false
     }
     guard host.foundingSource != .peers, try await !mustJoin(as: .peers) else {
       return Self.noteJoining(logger)

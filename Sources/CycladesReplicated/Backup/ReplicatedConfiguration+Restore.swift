@@ -30,8 +30,8 @@ extension ReplicatedConfiguration {
     }
     do {
       try await restore.run(host, reactor: resolved.reactor, logger: logger) { host in
-        guard let settings else { return try resolved.foundingCheck(host) }
-        return try settings.foundingCheck(host, names: peers)
+        guard let settings else { return try resolved.foundingInquiry(host) }
+        return try settings.foundingInquiry(host, names: peers)
       }
     } catch {
       throw ReplicationError(notDone: "the backup was not restored", because: error)

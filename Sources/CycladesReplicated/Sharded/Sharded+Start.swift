@@ -48,9 +48,11 @@ extension Sharded {
     var founders = configuration.founders ?? stored?.founders
     if founders == nil, stored == nil, configuration.isJoining {
       _ = try settings([configuration.node])
-      let announcement = try await resolved.askPeers(logger: logger).get()
-      try settings(announcement.founders).check(joining: announcement)
-      founders = announcement.founders
+      let start = try await resolved.askPeers(logger: logger)
+      if let announcement = start.announcement {
+        try settings(start.founders).check(joining: announcement)
+      }
+      founders = start.founders
     }
     let agreed = try settings(founders ?? Array(configuration.peers.keys))
     if let announcement = configuration.search?.announcement {
@@ -61,8 +63,8 @@ extension Sharded {
       appVersion: configuration.appVersion ?? State.appVersion,
       acceptsChangedResults: configuration.acceptsChangedResults)
     host.app?.holdVersion(configuration.holdsAppVersion)
-    if let check = try agreed.foundingCheck(host, names: configuration.peers) {
-      host.isJoining = try await check.mustJoin(reactor: resolved.reactor, logger: logger)
+    if let inquiry = try agreed.foundingInquiry(host, names: configuration.peers) {
+      host.isJoining = try await inquiry.ask(reactor: resolved.reactor, logger: logger).isJoining
     }
     let replicas = (0..<shards).map { shard in
       ReplicaEvents { logger.warning("\($0)", metadata: ["group": "\(shard)"]) }

@@ -51,16 +51,16 @@ package final class SimulatedShardNode<State: ReplicatedState> {
         initial, settings, host,
         addresses: peers.mapValues(\.description), evictionGrace: nil, reactor: reactor,
         resolver: resolver, logger: logger, onFailure: onFailure)
-      guard let check = try settings.foundingCheck(host, names: [:]) else {
+      guard let inquiry = try settings.foundingInquiry(host, names: [:]) else {
         try node.start()
         return
       }
-      // The owner uses the node at once, so only its start waits for the check.
+      // The owner uses the node at once, so only its start waits for the answers.
       node.host.delegate = node
-      check.mustJoin(reactor: reactor, resolver: resolver, logger: logger) { [node] verdict in
+      inquiry.ask(on: reactor, resolver: resolver, logger: logger) { [node] verdict in
         if node.host.isStopping { return }
         do throws(ReplicationError) {
-          let mustJoin = try verdict.get()
+          let mustJoin = try verdict.get().isJoining
           try node.start()
           if mustJoin { node.host.joinRunningCluster() }
         } catch {

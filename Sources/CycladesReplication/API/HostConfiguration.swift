@@ -111,10 +111,9 @@ public struct HostConfiguration: Sendable {
   /// Whether a node with a blank folder may found the cluster. If not, it votes only once it has met
   /// a node that has.
   package var mayFound = true
-  /// How long such a node waits for the other founders before a majority of them suffices.
-  package var foundingWait = Duration.zero
-  /// The default of that for servers and apps. Machines that boot together start within it.
-  package static let usualFoundingWait = Duration.seconds(15)
+  /// How long founders with empty data folders wait for the other founders, before a majority of them
+  /// founds the cluster. With `nil`, the default, only all of them found it.
+  public var foundingWait: Duration?
   /// A fingerprint of the settings that determine the machines' initial state, because a log is
   /// only meaningful for that state. Identical on all nodes and never changed; 0 disables the
   /// check.

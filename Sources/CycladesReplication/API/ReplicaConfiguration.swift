@@ -32,11 +32,15 @@ public struct ReplicaConfiguration: Sendable {
   /// Whether a joining replica fails to start, rather than assume the default, if no peer tells it
   /// the founders.
   package var requiresFounders = false
-  /// Whether the founders come from a `ClusterSearch`, and the replica adds itself to the group.
+  /// Whether the founders come from the peers, and the replica adds itself to the group.
   package var joinsAutomatically = false
   /// See `HostConfiguration`.
   package var mayFound = true
-  package var foundingWait = Duration.zero
+  /// How long founders with empty data folders wait for the other founders, before a majority of them
+  /// founds the cluster. With `nil`, the default, only all of them found it.
+  ///
+  /// Set it for a first start only: a missing founder may have the data of an existing cluster.
+  public var foundingWait: Duration?
   package var app: AppSettings?
   var plantedBug: HostBug?
   /// The write quorum: how many replicas must have a command on disk before it is decided; `nil`

@@ -8,7 +8,13 @@ protocol FoundingHost: AnyObject {
   var now: UInt64 { get }
   /// Changes when a replica promises or accepts anything.
   var votingProgress: UInt64 { get }
+  /// Whether the cluster has an origin or added groups, which shows that it was founded.
+  var isEstablished: Bool { get }
   func store(_ founders: FounderFolders)
+  /// Sets `Identity.awaitsFounding` for the next write of the superblock.
+  func note(awaitsFounding: Bool)
+  /// When a handshake with a running peer has last failed.
+  func lastRejection(by peer: NodeID) -> UInt64?
   /// Leaves the groups that this node was about to found.
   func joinRunningCluster()
   /// Lets the replicas exchange messages with a connected peer; `nil` stands for all.
@@ -26,7 +32,6 @@ final class ClusterFounding {
   private let identity: ClusterIdentity
   private var wait: FoundingWait?
   private let progressAtStart: UInt64
-  private let waitMax: Duration
   private let cluster: String
   /// Only the node's first host explains the wait.
   private let logger: Logger?
@@ -39,20 +44,25 @@ final class ClusterFounding {
     logger: Logger, now: UInt64
   ) {
     let founders = configuration.recordedFounders
-    // A folder that a backup has filled is not blank, but cannot have voted before it met a peer.
-    let hasVoted = !isBlank && (founders.count == 1 || !stored.peers.isEmpty)
+    // A folder that a backup has filled is not blank, but cannot have voted before it met a peer. One
+    // that a recovery has rewritten goes on without its founders.
+    let isRecovered = !stored.declaredLost.isEmpty || !stored.epochs.all.isEmpty
+    let hasVoted =
+      !isBlank && (founders.count == 1 || !stored.peers.isEmpty)
+      && (isRecovered || !stored.awaitsFounding)
     self.host = host
     self.logger = configuration.share.index == 0 ? logger : nil
     identity = ClusterIdentity(
       stored, founders: founders, hasVoted: hasVoted, isJoining: configuration.isJoining,
       hostName: configuration.peers[configuration.node]?.hostName ?? "")
     progressAtStart = host.votingProgress
-    waitMax = configuration.foundingWait
     cluster = configuration.cluster
     if hasVoted || configuration.isJoining { return }
     wait = FoundingWait(
-      for: founders.filter { $0 != configuration.node && stored.peers[$0] == nil },
-      lasting: waitMax.nanosecondsClamped, mayFound: configuration.mayFound, now: now)
+      for: Set(configuration.groups.lazy.flatMap(\.members)).subtracting([configuration.node])
+        .sorted(),
+      lasting: configuration.foundingWait?.nanosecondsClamped, mayFound: configuration.mayFound,
+      now: now)
   }
 
   /// The record that the superblock must have before the first promise.
@@ -61,11 +71,17 @@ final class ClusterFounding {
   /// Whether the replicas may not vote yet.
   var isWaiting: Bool { wait != nil }
 
+  /// For whom the replicas wait, and the way on; `nil` if they may vote.
+  var waitExplanation: String? { wait?.reason(now: host.now)?.explanation }
+
   /// Whether only a peer's hellos and heartbeats may be handled.
   func ignores(_ peer: NodeID) -> Bool { identity.ignores(peer) }
 
   func start() {
-    if identity.hasLostFolder, !identity.own.hasVoted { host.joinRunningCluster() }
+    if identity.own.hasVoted { return }
+    host.note(awaitsFounding: true)
+    if identity.hasLostFolder { join() }
+    tick()
   }
 
   /// Notices the first vote and the end of the wait. Call it at every heartbeat.
@@ -75,13 +91,24 @@ final class ClusterFounding {
       updateIdentity { $0.noteVote() }
       return endWait()
     }
+    if host.isEstablished { return endWait() }
+    guard let absent = wait?.absent else { return }
+    for founder in absent {
+      if let time = host.lastRejection(by: founder) { wait?.noteRejection(by: founder, at: time) }
+    }
     guard wait?.reason(now: host.now) != nil else { return endWait() }
     if let reason = wait?.reasonToReport(now: host.now) { report(reason) }
   }
 
   /// Lets the replicas vote.
   func endWait() {
+    host.note(awaitsFounding: false)
     if wait.take() != nil { host.admit(nil) }
+  }
+
+  private func join() {
+    wait?.noteLostFolder()
+    host.joinRunningCluster()
   }
 
   // MARK: Peers
@@ -99,10 +126,7 @@ final class ClusterFounding {
   }
 
   /// Records an accepted hello.
-  func met(_ process: PeerIdentity) {
-    identity.met(process)
-    wait?.met(process.node)
-  }
+  func met(_ process: PeerIdentity) { identity.met(process) }
 
   /// Records that a peer runs a cluster with other founders or settings.
   func noteRival(_ peer: NodeID) { wait?.noteRival(peer) }
@@ -121,8 +145,10 @@ final class ClusterFounding {
     tick()
     let wasIgnored = identity.ignores(peer)
     updateIdentity { $0.hear(other, from: peer, reactor: reactor, isVouchedFor: isMember) }
+    // Not at its hello, which does not say what a founder knows of this node's folder. One introduction
+    // can also settle the conflict with another.
+    for founder in wait?.absent ?? [] where identity.agrees(with: founder) { wait?.heard(founder) }
     if identity.ignores(peer) { return }
-    for founder in other.founders.entries.keys { wait?.met(founder) }
     if other.hasVoted { endWait() } else { tick() }
     if wasIgnored { host.admit(peer) }
   }
@@ -133,25 +159,17 @@ final class ClusterFounding {
     for peer in change(identity) { host.disconnect(peer) }
     if identity.own == before { return }
     if founders != before.founders { host.store(founders) }
-    if identity.hasLostFolder, !hadLostFolder { host.joinRunningCluster() }
+    if identity.hasLostFolder, !hadLostFolder { join() }
     // At once, so that it precedes all messages that rely on it.
     host.sendIntroductions()
   }
 
   private func report(_ reason: FoundingWait.Reason) {
-    switch reason {
-    case .absent(let founders):
-      logger?.notice(
-        "the data folder is empty; waiting for the other founders, after which a majority begins",
-        metadata: ["founders": "\(founders)", "at.most": "\(waitMax)"])
-    case .rival(let founder):
-      logger?.error(
-        """
-        no cluster is founded, because a founder has the data of one with other founders or \
-        settings: start that node as before, and let this one join it with an empty data folder
-        """, metadata: ["founder": "\(founder)"])
-    case .forbidden:
-      logger?.notice("the data folder is empty; waiting for a node of the existing cluster")
-    }
+    let level: Logger.Level =
+      switch reason {
+      case .rival, .rejected: .error
+      case .absent, .forbidden, .lostFolder: .notice
+      }
+    logger?.log(level: level, "the data folder is empty; \(reason.explanation)")
   }
 }

@@ -62,6 +62,9 @@ final class ClusterIdentity {
   /// Whether only a peer's hellos and heartbeats may be handled.
   func ignores(_ peer: NodeID) -> Bool { !ignored.isEmpty && ignored.contains(peer) }
 
+  /// Whether a peer's process has introduced itself, with a record that fits this node's.
+  func agrees(with peer: NodeID) -> Bool { peers[peer]?.claims.isEmpty == false && !ignores(peer) }
+
   /// The founder because of which a peer with this folder is refused, if it is.
   func conflict(with peer: NodeID, incarnation: UInt64) -> NodeID? {
     refused[peer].flatMap { $0.incarnation == incarnation ? $0.founder : nil }

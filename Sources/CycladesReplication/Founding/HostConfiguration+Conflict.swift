@@ -7,17 +7,18 @@ import CycladesPaxos
 // larger than the other. So one side gives way, unless neither lists the other.
 
 extension HostConfiguration {
-  /// The error for a node that one of its founders does not list.
-  func foundingConflict(_ announcement: (NodeID) -> ReplicaAnnouncement?) -> ReplicationError? {
+  /// The first of this founder's founders that does not list it.
+  func founderThatOmitsNode(_ announcement: (NodeID) -> ReplicaAnnouncement?) -> NodeID? {
     guard let founders = founders?.sorted(), founders.contains(node) else { return nil }
-    for peer in founders where peer != node {
-      guard let other = announcement(peer)?.founders, !other.contains(node) else { continue }
-      return ReplicationError(
-        .badConfiguration,
-        "`founders` is \(founders) on node \(node), but \(other.sorted()) on node \(peer) (not "
-          + "done: no second cluster was founded); give all founders the same `peers`, or start "
-          + "node \(node) with `isJoining` and an empty data folder")
-    }
-    return nil
+    return founders.first { $0 != node && announcement($0)?.founders.contains(node) == false }
+  }
+
+  /// Why this node gives way to a peer with other founders, and what to do.
+  func omission(by peer: NodeID, from other: [NodeID]) -> (problem: String, advice: String) {
+    (
+      "`founders` is \(founders?.sorted() ?? []) on node \(node), but \(other.sorted()) on node \(peer)",
+      "give all founders the same `peers`, or start node \(node) with `isJoining` and an empty data "
+        + "folder"
+    )
   }
 }

@@ -7,9 +7,32 @@ extension ReplicaHost: FoundingHost {
     held.reduce(0) { $0 &+ (replicas[$1].map { $0.core.ballot.round &+ $0.core.last } ?? 0) }
   }
 
+  var isEstablished: Bool { origin != nil || groupCount > configuration.groups.count }
+
   func store(_ founders: FounderFolders) { storage.remember(founders) }
 
+  func note(awaitsFounding: Bool) {
+    folder.superblock.content.identity.awaitsFounding = awaitsFounding
+  }
+
+  func lastRejection(by peer: NodeID) -> UInt64? {
+    guard let link = peerDirectory.link(to: peer) else { return nil }
+    let alertAt = link.lastClose.flatMap { $0.reason.isTLSRejection ? $0.at : nil }
+    return [alertAt, link.lastRefusal?.at].compactMap { $0?.nanoseconds }.max()
+  }
+
+  /// Whether a replica gets no ticks, because it would elect itself before the cluster is founded.
+  func awaitsFounding(_ replica: Group) -> Bool { founding.isWaiting && electsItself(replica) }
+
+  private func electsItself(_ replica: Group) -> Bool {
+    replica.core.schedule.current.electionQuorum == 1
+  }
+
   func admit(_ peer: NodeID?) {
+    for index in held where peer == nil {
+      // Its clock has stood still, and a lease must not be granted by that.
+      if let replica = member(index), electsItself(replica) { replica.step(.tick(now: now)) }
+    }
     for peer in peer.map({ [$0] }) ?? peerDirectory.connected where peerDirectory.isConnected(peer)
     {
       announceToGroups(peer)
@@ -28,7 +51,8 @@ extension ReplicaHost: FoundingHost {
     peerDirectory[addressesOf: peer].advertisedName = other.hostName.isEmpty ? nil : other.hostName
     // The nodes of one origin have all met.
     if handshake.origin.isShared(with: peer) { return }
-    if configuration.plantedBug == .mixesIdentities { return }
+    var other = other
+    if configuration.plantedBug == .mixesIdentities { other.founders = FounderFolders() }
     let isMember = handshake.incarnations.isMember(
       peer, withFolder: peerDirectory.incarnation(of: peer))
     founding.hear(other, from: peer, reactor: reactor, isMember: isMember)
@@ -44,14 +68,17 @@ extension ReplicaHost {
       && replicas.contains { $0 != nil } && replicas.allSatisfy { $0?.core.last ?? 0 == 0 }
   }
 
-  /// The error for a node whose `ClusterSearch` ran while its cluster was down, and assumed other
+  private func announcement(ofRefused peer: NodeID) -> ReplicaAnnouncement? {
+    refusal(of: peer).flatMap { ReplicaAnnouncement(decoding: $0.announcement) }
+  }
+
+  /// The error for a node whose `FoundingInquiry` ran while its cluster was down, and assumed other
   /// founders. Its folder is still blank, so its next start searches again.
   private var missedCluster: ReplicationError? {
     guard configuration.refitsBlankFolder else { return nil }
     for peer in peerDirectory.ids {
-      guard
-        let other = refusal(of: peer).flatMap({ ReplicaAnnouncement(decoding: $0.announcement) }),
-        other.hasSeenLeader, other.founders.sorted() != configuration.founders?.sorted()
+      guard let other = announcement(ofRefused: peer), other.hasSeenLeader,
+        other.founders.sorted() != configuration.founders?.sorted()
       else { continue }
       return ReplicationError(
         .badConfiguration,
@@ -62,7 +89,7 @@ extension ReplicaHost {
     return nil
   }
 
-  /// Stops a founder that must give way. Call it for each hello: the `FoundingCheck` misses a peer
+  /// Stops a founder that must give way. Call it for each hello: the `FoundingInquiry` misses a peer
   /// that begins to listen a moment later.
   func checkFoundingConflict() {
     guard configuration.founders != nil, configuration.plantedBug != .foundsWithoutAsking,
@@ -75,10 +102,13 @@ extension ReplicaHost {
       }
       // A node that has accepted no peer is no majority, and may yet meet its running cluster.
       guard !isStopping, isFounding, !folder.identity.peers.isEmpty else { return }
-      let error = configuration.foundingConflict { peer in
-        refusal(of: peer).flatMap { ReplicaAnnouncement(decoding: $0.announcement) }
-      }
-      if let error { fail(error, "stopping: the nodes disagree on the founders") }
+      guard let peer = configuration.founderThatOmitsNode(announcement(ofRefused:)) else { return }
+      let (problem, advice) = configuration.omission(
+        by: peer, from: announcement(ofRefused: peer)?.founders ?? [])
+      fail(
+        ReplicationError(
+          .badConfiguration, "\(problem) (not done: no second cluster was founded); \(advice)"),
+        "stopping: the nodes disagree on the founders")
     }
   }
 }

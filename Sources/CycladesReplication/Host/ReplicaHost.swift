@@ -337,6 +337,7 @@ public final class ReplicaHost {
     for index in awake.groups {
       // A message may have made the group quiet since the last tick; a tick would wake it.
       guard let replica = member(index), !replica.core.isQuiet else { continue }
+      if awaitsFounding(replica) { continue }
       replica.noteSlowDisks(of: slowDisks)
       replica.tick(now: now, present: peerDirectory.present)
       if replica.hasLeft(now: now) { leave(index) }

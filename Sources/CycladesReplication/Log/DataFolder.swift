@@ -25,6 +25,9 @@ struct Identity: Equatable {
   var origin: UInt64?
   /// The cluster's identity before that. Release 0.4.0 drops it.
   var founderFolders = FounderFolders()
+  /// Whether the node has started without finding its cluster founded. It cannot have voted then,
+  /// although a restored folder is not blank. Release 0.5.0 drops it.
+  var awaitsFounding = false
   /// Nodes that were declared lost in the recovery from a quorum loss, and are refused forever.
   var declaredLost: Set<NodeID> = []
   /// Takes the place of `declaredLost` for an app, whose new nodes may reuse the lost IDs.
@@ -60,6 +63,7 @@ struct Identity: Equatable {
     if source != .initialState { lines.append("source \(source.rawValue)") }
     if let origin { lines.append("origin \(origin)") }
     if !founderFolders.entries.isEmpty { lines.append("founder-folders \(founderFolders.text)") }
+    if awaitsFounding { lines.append("awaits founding") }
     if bootNumber > 0 { lines.append("life \(bootNumber)") }
     for peer in peers.keys.sorted() { lines.append("peer \(peer.rawValue) \(peers[peer]!)") }
     for peer in bootRecords.keys.sorted() {
@@ -133,6 +137,7 @@ struct Identity: Equatable {
     origin = strings["origin"].flatMap { UInt64($0) }
     guard let record = FounderFolders(text: strings["founder-folders"] ?? "") else { return nil }
     founderFolders = record
+    awaitsFounding = strings["awaits"] != nil
     bootNumber = strings["life"].flatMap { UInt32($0) } ?? 0
     isCopy = strings["refused"] != nil
     founders = strings["founders"]?.split(separator: " ").compactMap { UInt32($0) }.map {

@@ -26,9 +26,10 @@ extension Refusal {
 }
 
 extension ReplicaHost {
-  /// Says that no leader was reachable, and names a refused peer, which may be the cause.
+  /// Says that no leader was reachable, and names a refused peer or a missing founder as the cause.
   var noLeaderExplanation: String {
     let refused = peerDirectory.ids.lazy.compactMap { self.refusal(of: $0)?.reason }.first
-    return Refusal.noLeader.explanation + (refused.map { "; \($0)" } ?? "")
+    return Refusal.noLeader.explanation
+      + ((refused ?? founding.waitExplanation).map { "; \($0)" } ?? "")
   }
 }

@@ -70,9 +70,9 @@ public final class Replica: Sendable {
     var configuration = configuration
     try configuration.resolveCredentials()
     let founders = try await configuration.resolveFounders(logger: logger)
-    if let check = try configuration.foundingCheck(founders: founders) {
-      configuration.isJoining = try await check.mustJoin(
-        reactor: configuration.reactor, logger: logger)
+    if let inquiry = try configuration.foundingInquiry(founders: founders) {
+      let start = try await inquiry.ask(reactor: configuration.reactor, logger: logger)
+      configuration.isJoining = start.isJoining
     }
     let shared = Shared()
     let thread = try configuration.startThread(logger: logger) { [configuration] reactor in

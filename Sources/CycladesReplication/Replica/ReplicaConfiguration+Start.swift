@@ -44,67 +44,49 @@ extension ReplicaConfiguration {
   func resolveFounders(logger: Logger) async throws(ReplicationError) -> [NodeID] {
     if let known = try knownFounders() { return known }
     guard isJoining else { return founders }
-    let found = try await askPeers(logger: logger).map(\.founders)
-    if case .failure(let error) = found, !requiresFounders, !Task.isCancelled {
+    do {
+      return try await askPeers(logger: logger).founders
+    } catch {
+      guard error.code == .notDone, !requiresFounders, !Task.isCancelled else { throw error }
       logger.notice(
         "no peer told the founders; assuming that they are all peers",
         metadata: ["founders": "\(founders)"])
       logger.debug("founder discovery failed", metadata: ["error": "\(error)"])
       return founders
     }
-    return try found.get()
   }
 
-  func foundingCheck(founders: [NodeID]) throws(ReplicationError) -> FoundingCheck? {
+  func foundingInquiry(founders: [NodeID]) throws(ReplicationError) -> FoundingInquiry? {
     let host = try host(founders: founders)
     try host.validate()
-    return try foundingCheck(host)
+    return try foundingInquiry(host)
   }
 
-  package func foundingCheck(_ host: HostConfiguration) throws(ReplicationError) -> FoundingCheck? {
-    try FoundingCheck(host, names: peerNames) { [node] peer, other in
+  package func foundingInquiry(_ host: HostConfiguration) throws(ReplicationError)
+    -> FoundingInquiry?
+  {
+    try FoundingInquiry(founder: host, names: peerNames) { [node] peer, other in
       Founders.mismatch(host.groups[0].members, of: node, other.replica?.founders, of: peer)
     }
   }
 
-  /// Runs a `ClusterSearch` until it ends or the task is cancelled; `nil` if the folder has data.
+  /// Waits until the node knows whether it founds or joins; `nil` if the folder has data.
   package func findCluster(
     proposing founders: [NodeID], logger: Logger
-  ) async throws(ReplicationError) -> ClusterSearch.Verdict? {
-    guard try HostConfiguration.incarnation(ofBlank: directory) != nil else { return nil }
+  ) async throws(ReplicationError) -> FoundingStart? {
     let host = try host(founders: founders)
+    guard let inquiry = try FoundingInquiry(automatic: host, names: peerNames) else { return nil }
     try host.validate()
-    let (verdicts, verdict) = AsyncStream.makeStream(of: ClusterSearch.Verdict.self)
-    let thread = try startThread(logger: logger) { reactor in
-      try ClusterSearch(
-        host, names: peerNames, usesTLS: reactor.ownFrameTLS != nil,
-        resolver: NameResolver(reactor),
-        reactor: reactor, logger: logger
-      ) { verdict.yield($0) }.start()
-    }
-    let found = await verdicts.first { _ in true }
-    thread.stop()
-    await thread.finished()
-    guard let found else { throw .cancelled }
-    return found
+    return try await inquiry.ask(reactor: reactor, logger: logger)
   }
 
-  /// Asks the peers for the announcement of a working group, before this node has a data folder.
-  package func askPeers(
-    logger: Logger
-  ) async throws(ReplicationError) -> Result<ReplicaAnnouncement, ReplicationError> {
+  /// Asks the peers for the founders of a running cluster, before this node has a data folder. Throws
+  /// `notDone` if none tells them.
+  package func askPeers(logger: Logger) async throws(ReplicationError) -> FoundingStart {
     let host = try host(founders: founders)
     try host.validate()
-    let (results, result) = AsyncStream<Result<ReplicaAnnouncement, ReplicationError>>.makeStream()
-    let thread = try startThread(logger: logger) { reactor in
-      FounderDiscovery(
-        host, names: peerNames, timeout: requiresFounders ? limits.timeout : .zero,
-        resolver: NameResolver(reactor), reactor: reactor
-      ) { result.yield($0) }.start()
-    }
-    let found = await results.first { _ in true } ?? .failure(.cancelled)
-    thread.stop()
-    await thread.finished()
-    return found
+    let timeout = requiresFounders ? limits.timeout : .zero
+    return try await FoundingInquiry(joining: host, names: peerNames, timeout: timeout)
+      .ask(reactor: reactor, logger: logger)
   }
 }

@@ -51,11 +51,11 @@ extension StoreServerConfiguration {
   mutating func checkFounding(logger: Logger) throws {
     let host = folderConfiguration(try makeShardMap())
     try host.warnPeersOfOtherFounders(names: peerNames, reactor: reactor, logger: logger)
-    let check = try FoundingCheck(host, names: peerNames) { [self] peer, founding in
+    let inquiry = try FoundingInquiry(founder: host, names: peerNames) { [self] peer, founding in
       let advice = "a node that is not one of its founders needs --join instead of --peers"
       return mismatch(with: founding, of: peer).map { "\($0); \(advice)" } ?? advice
     }
-    hasLostFolder = try check?.mustJoinBlocking(reactor: reactor, logger: logger) ?? false
+    hasLostFolder = try inquiry?.askBlocking(reactor: reactor, logger: logger).isJoining ?? false
   }
 
   /// The number of spare shards that gives a peer's placement; `nil` if it has other founders.

@@ -7,21 +7,31 @@ import CycladesTransport
 extension NodeCluster {
   /// A short run of three founders and no other faults, which precedes the main run of some seeds.
   enum Prelude {
-    case lateAndWipedFounders, forgottenConnections, slowCatchUp
+    case hastyFounders, lateAndWipedFounders, forgottenConnections, slowCatchUp
 
     init?(seed: UInt64) {
       switch seed % 7 {
-      case 1: self = .lateAndWipedFounders
+      case 1: self = .hastyFounders
+      case 3, 5: self = .lateAndWipedFounders
       case 2: self = .forgottenConnections
       case 4: self = .slowCatchUp
       default: return nil
+      }
+    }
+
+    func foundingWait(insteadOf drawn: Duration?) -> Duration? {
+      switch self {
+      case .hastyFounders: drawn ?? .milliseconds(500)
+      case .lateAndWipedFounders: nil
+      case .forgottenConnections, .slowCatchUp: drawn
       }
     }
   }
 
   func run(_ prelude: Prelude) -> NodeSimulationReport {
     switch prelude {
-    case .lateAndWipedFounders: foundTwice()
+    case .hastyFounders: foundTwice()
+    case .lateAndWipedFounders: foundOnce()
     case .forgottenConnections: forgetConnections()
     case .slowCatchUp: catchUpOnSlowLinks()
     }
@@ -48,12 +58,12 @@ extension NodeCluster {
     for (from, to) in [(a, b), (b, a)] { world.block(from: from, to: to, false) }
   }
 
-  private func keyCount(on index: Int) -> Int {
+  func keyCount(on index: Int) -> Int {
     nodes[index].store?.status.shards.reduce(0) { $0 + $1.keys } ?? 0
   }
 
   /// Writes keys through a node, and waits until some nodes have as many.
-  private func write(_ count: Int, of byteCount: Int, on holders: [Int]) {
+  func write(_ count: Int, of byteCount: Int, on holders: [Int]) {
     let value = String(repeating: "v", count: byteCount)
     expectEventually("the keys are not written") {
       for key in 0..<count {
@@ -66,7 +76,7 @@ extension NodeCluster {
     }
   }
 
-  /// Two founders serve. Then the third starts, one of the two loses its disk, and the other returns at
+  /// Two founders serve after their founding wait. Then the third starts, one of the two loses its disk, and the other returns at
   /// a random time. Whether or not the empty ones have founded a cluster by then, it must keep its keys.
   private func foundTwice() {
     let order = Array(0..<3).shuffled(using: &random)

@@ -103,6 +103,8 @@ public struct NodeSimulation {
     var options = options
     options.newcomers = 0
     options.splitsShards = false
+    var swarm = swarm
+    swarm.foundingWait = prelude.foundingWait(insteadOf: swarm.foundingWait)
     let cluster = try NodeCluster(seed: seed, options: options, swarm: swarm)
     defer { cluster.tearDown() }
     return cluster.run(prelude)

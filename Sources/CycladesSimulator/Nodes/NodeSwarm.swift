@@ -37,7 +37,8 @@ struct NodeSwarm {
   let splitsTwice: Bool
   /// Whether the healed cluster must serve while one link stays broken.
   let breaksLink: Bool
-  let foundingWait: Duration
+  /// Usually none, so that only all founders found the cluster.
+  var foundingWait: Duration?
 
   init(seed: UInt64, hasFaults: Bool, isSteady: Bool) {
     var random = SplitMix(seed: seed ^ 0x7377_6172_6d)
@@ -92,7 +93,8 @@ struct NodeSwarm {
     if random.chance(600) { knobs.unloadedBytesMin = 0 }
     knobs.fetchedBytesMax = tiny(256...16384) ?? knobs.fetchedBytesMax
     breaksLink = hasFaults && random.chance(150)
-    foundingWait = .milliseconds(random.uniform(0...2_000))
+    let wait = Duration.milliseconds(random.uniform(0...2_000))
+    foundingWait = random.chance(250) ? wait : nil
   }
 
   /// Runs `body` under the limits that are not part of a node's configuration.

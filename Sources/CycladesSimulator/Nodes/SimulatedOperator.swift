@@ -119,7 +119,7 @@ final class SimulatedOperator {
   /// Drains that were each checked against a stale report can together leave a shard two replicas,
   /// so three nodes must be beyond their reach.
   private func canLose(_ report: StatusReport) -> Bool {
-    cluster.statistics.losses == 0 && cluster.options.nodes >= 3
+    cluster.statistics.losses == 0 && cluster.options.nodes >= 3 && cluster.isFounded
       && intents.indices.count { report.node($0) != nil && !askedToDrain.contains($0) } >= 3
       && intents.count { $0 != .leaving } > cluster.options.nodes
       && cluster.nodes.compactMap(\.store).flatMap(\.groups).allSatisfy { group in

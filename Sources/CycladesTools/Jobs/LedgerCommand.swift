@@ -22,6 +22,14 @@ struct LedgerOptions: ParsableArguments {
       valueName: "peers"))
   var peers: String?
 
+  @Option(
+    help: ArgumentHelp(
+      """
+      Let a majority of --peers create the ledger once they have waited this long for the others. \
+      (default: only all of them create it)
+      """, valueName: "seconds"))
+  var foundingWait: UInt32?
+
   /// Starts the replica; `nil` without `--ledger`.
   func start() async throws -> Replica? {
     guard ledger != nil else {
@@ -42,6 +50,7 @@ struct LedgerOptions: ParsableArguments {
     var configuration = ReplicaConfiguration(
       cluster: "mapreduce", node: NodeID(rawValue: node), peers: peers, directory: ledger)
     configuration.tls = try environmentFrameTLS()
+    configuration.foundingWait = foundingWait.map { .seconds($0) }
     return configuration
   }
 

@@ -41,6 +41,7 @@ final class AppWorld: @unchecked Sendable {
     var replicationFactor = 3
     var electionTimeout = Duration.milliseconds(500)
     var requestTimeout = Duration.seconds(10)
+    var foundingWait: Duration?
     var plantedBug: HostBug?
   }
 
@@ -65,7 +66,7 @@ final class AppWorld: @unchecked Sendable {
 
   let options: Options
   var paused: Set<NodeID> = []
-  /// The nodes that have passed the founding check.
+  /// The nodes that have asked their peers, and started.
   private(set) var nodes: [NodeID: Node] = [:]
   /// Why nodes did not start, or stopped by themselves.
   private(set) var failures: [NodeID: ReplicationError] = [:]
@@ -129,16 +130,17 @@ final class AppWorld: @unchecked Sendable {
     replica.limits.timeout = options.requestTimeout
     replica.limits.segmentBytes = 64 << 10
     replica.limits.logBytesTarget = 128 << 10
+    replica.foundingWait = options.foundingWait
     replica.plantedBug = options.plantedBug
-    let check =
-      try sharding(replica).map { try $0.foundingCheck($1, names: replica.peerNames) }
-      ?? replica.foundingCheck(founders: founders)
-    guard let check else { return try open(replica, reactor) }
-    check.mustJoin(reactor: reactor, resolver: resolver(reactor), logger: logger) {
+    let inquiry =
+      try sharding(replica).map { try $0.foundingInquiry($1, names: replica.peerNames) }
+      ?? replica.foundingInquiry(founders: founders)
+    guard let inquiry else { return try open(replica, reactor) }
+    inquiry.ask(on: reactor, resolver: resolver(reactor), logger: logger) {
       [self] verdict in
       guard reactors[node] === reactor else { return }
       do throws(ReplicationError) {
-        replica.isJoining = try verdict.get()
+        replica.isJoining = try verdict.get().isJoining
         try open(replica, reactor)
       } catch {
         failures[node] = error

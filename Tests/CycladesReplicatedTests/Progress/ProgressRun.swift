@@ -33,7 +33,8 @@ final class ProgressRun: @unchecked Sendable {
     founders = (1...pick(1, 3, 3, 3, 3, 5)).map { NodeID($0) }
     let options = AppWorld.Options(
       shards: pick(nil, nil, 1, 3), electionTimeout: .milliseconds(pick(120, 200, 500)),
-      requestTimeout: .milliseconds(pick(20, 200, 10_000, 10_000)), plantedBug: plantedBug)
+      requestTimeout: .milliseconds(pick(20, 200, 10_000, 10_000)),
+      foundingWait: pick(nil, nil, .zero), plantedBug: plantedBug)
     world = try AppWorld(seed: seed, options)
     client = world.connect(to: founders)
     orders = Array(repeating: [], count: options.shards ?? 1)
@@ -73,11 +74,36 @@ final class ProgressRun: @unchecked Sendable {
 
   private func found() throws {
     if pick([false, true]) { drawMinority() }
-    trace.append("founded without \(minority)")
+    trace.append("started without \(minority)")
     try start(healthy, founders: founders)
+    if world.options.foundingWait == nil, !minority.isEmpty {
+      try expectNoLeader(among: healthy, "a cluster was founded without \(minority)")
+      try start(exchange(&minority, with: []), founders: founders)
+      // In the middle of the founding.
+      try world.run(for: .microseconds(pick([0, 300, 1000, 5000, 30_000])))
+      for node in founders where pick([false, true]) {
+        world.crash(node, isSilent: pick([false, true]))
+      }
+      try heal()
+    }
     call()
     try checkProgress()
     try heal()
+  }
+
+  /// Watches some nodes for a while, and restarts one of them halfway.
+  private func expectNoLeader(among nodes: [NodeID], founders: [NodeID]? = nil, _ message: String)
+    throws
+  {
+    for restarts in [true, false] {
+      try world.run(for: .milliseconds(pick([700, 700, 9000])))
+      let groups = nodes.compactMap { world.nodes[$0] }.flatMap(\.host.groups)
+      try require(!groups.contains { $0.role == .leader }, message)
+      guard restarts else { continue }
+      let node = pick(nodes)
+      world.crash(node)
+      try start([node], founders: founders ?? self.founders)
+    }
   }
 
   private func start(_ nodes: [NodeID], founders: [NodeID]) throws {
@@ -147,6 +173,16 @@ final class ProgressRun: @unchecked Sendable {
     let isGrowth = founders.count == 1 || founders.count == 3 && pick([false, true])
     let all = isGrowth ? (1...UInt32(2 * founders.count + 1)).map { NodeID($0) } : founders
     let empty = Array((isGrowth ? all : all.shuffled(using: &random)).suffix(all.count / 2 + 1))
+    if world.options.foundingWait == nil, pick([false, true]) {
+      let others = all.filter { !empty.contains($0) }
+      trace.append("\(empty) start empty, while \(others) are away")
+      for node in others {
+        if pick([false, true]) { world.isolate(node) } else { world.crash(node) }
+      }
+      if !isGrowth { for node in empty { try world.wipe(node) } }
+      try start(empty, founders: all)
+      return try expectNoLeader(among: empty, founders: all, "a second cluster has a leader")
+    }
     let pause = Duration.milliseconds(pick([0, 0, 300, 7000]))
     trace.append("\(empty) start empty, and the others pause for \(pause)")
     if !isGrowth { for node in empty { try world.wipe(node) } }

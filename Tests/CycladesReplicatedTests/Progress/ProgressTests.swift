@@ -20,7 +20,7 @@ import Testing
 
   @Test(arguments: [false, true])
   func aMajorityFoundsWithoutASilentFounder(isPaused: Bool) throws {
-    let world = try AppWorld(seed: 1, .init())
+    let world = try AppWorld(seed: 1, .init(foundingWait: .zero))
     defer { world.end() }
     try world.start(1, founders: [1, 2, 3])
     try world.awaitStart(of: [1])
@@ -31,7 +31,7 @@ import Testing
   }
 
   @Test func aLateFounderCompletesAQuorum() throws {
-    let world = try AppWorld(seed: 1, .init())
+    let world = try AppWorld(seed: 1, .init(foundingWait: .zero))
     defer { world.end() }
     for node: NodeID in [1, 2] { try world.start(node, founders: [1, 2, 3]) }
     let client = world.connect(to: [1, 2, 3])
@@ -44,7 +44,7 @@ import Testing
   /// The nodes in `first` have the founders 1 to `few`, and the others two more.
   @Test(arguments: [nil, 2], [([1], 1), ([1, 2], 3)] as [([NodeID], UInt32)])
   func differentListsFoundOneCluster(shards: Int?, lists: (first: [NodeID], few: UInt32)) throws {
-    let world = try AppWorld(seed: 1, .init(shards: shards))
+    let world = try AppWorld(seed: 1, .init(shards: shards, foundingWait: .zero))
     defer { world.end() }
     let all = (1...lists.few + 2).map { NodeID($0) }
     let others = Array(all.dropFirst(lists.first.count))
@@ -61,7 +61,7 @@ import Testing
   }
 
   @Test func aFounderThatIsLeftOutDoesNotStart() throws {
-    let world = try AppWorld(seed: 1, .init())
+    let world = try AppWorld(seed: 1, .init(foundingWait: .zero))
     defer { world.end() }
     try world.start(1, founders: [1, 2])
     try world.awaitStart(of: [1])
@@ -71,7 +71,7 @@ import Testing
   }
 
   @Test func aWrongListStopsNoRunningCluster() throws {
-    let world = try AppWorld(seed: 1, .init())
+    let world = try AppWorld(seed: 1, .init(foundingWait: .zero))
     defer { world.end() }
     let all: [NodeID] = [1, 2, 3, 4, 5]
     for node in all.prefix(3) { try world.start(node, founders: all) }
@@ -81,6 +81,20 @@ import Testing
     try world.start(4, founders: all)
     try expectOrder(2, at: world.connect(to: [4]), world)
     #expect(world.failures.isEmpty)
+  }
+
+  @Test(arguments: [nil, 1, 3], [1, 3])
+  func wipedFoundersServeNothingWhileTheThirdIsDown(shards: Int?, replicationFactor: Int) throws {
+    let world = try AppWorld(seed: 1, .init(shards: shards, replicationFactor: replicationFactor))
+    defer { world.end() }
+    for node: NodeID in [1, 2, 3] { try world.start(node, founders: [1, 2, 3]) }
+    try expectOrder(1, at: world.connect(to: [1, 2, 3]), world)
+    world.crash(3)
+    for node: NodeID in [1, 2] { try world.wipe(node) }
+    for node: NodeID in [1, 2] { try world.start(node, founders: [1, 2, 3]) }
+    try world.run(for: .seconds(17))
+    #expect(world.nodes.count == 2)
+    #expect(world.nodes.values.flatMap(\.host.groups).allSatisfy { $0.ballot == .zero })
   }
 
   @Test func aClientLeavesANodeThatIsCutOff() throws {

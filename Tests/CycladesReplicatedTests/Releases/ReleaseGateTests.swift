@@ -17,7 +17,8 @@ extension ShardWorld {
 @Suite(.serialized) struct ReleaseGateTests {
   @Test(arguments: [[1], [1, 2, 3]] as [[NodeID]])
   func opensBeforeTheFirstCommandOfANewCluster(founders: [NodeID]) throws {
-    let cluster = try ShardWorld(shards: 1, founders: founders, starting: founders.suffix(2))
+    let cluster = try ShardWorld(
+      shards: 1, founders: founders, starting: founders.suffix(2), foundingWait: .zero)
     cluster.isLoaded = false
     while !cluster.isHealthy { try cluster.run(for: .milliseconds(1)) }
     #expect(cluster.gates.contains(true))

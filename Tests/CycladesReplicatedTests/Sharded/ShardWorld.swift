@@ -50,11 +50,12 @@ final class ShardWorld {
   private let coder = CommandCoder<Numbers>()
   private let plantedBug: HostBug?
   let evictionGrace: Duration?
+  private let foundingWait: Duration?
   private var limits = HostLimits()
   private var reactors: [NodeID: Reactor] = [:]
   /// The launched nodes that still look for their cluster, and what they have found.
   private var searches: [NodeID: (reactor: Reactor, peers: [NodeID])] = [:]
-  private var verdicts: [NodeID: ClusterSearch.Verdict] = [:]
+  private var verdicts: [NodeID: FoundingStart] = [:]
   /// By shard, the longest journal that was read, and the least length that the next must have.
   private var observed: [[Int]]
   private var lengths: [Int]
@@ -70,10 +71,11 @@ final class ShardWorld {
   init(
     seed: UInt64 = 1, shards: Int, replicationFactor: Int = 3, founders: [NodeID] = [1, 2, 3],
     commandBytesMax: Int = 1 << 20, plantedBug: HostBug? = nil, evictionGrace: Duration? = nil,
-    starting: [NodeID]? = nil
+    starting: [NodeID]? = nil, foundingWait: Duration? = nil
   ) throws {
     self.evictionGrace = evictionGrace
     self.plantedBug = plantedBug
+    self.foundingWait = foundingWait
     world = World(.init(seed: seed, hosts: Self.nodesMax))
     random = SplitMix(seed: seed)
     settings = ShardSettings(
@@ -118,6 +120,7 @@ final class ShardWorld {
       cluster: "test", node: node, peers: peers, peerListen: peers[node]!,
       directory: "\(folder)/\(node)", groups: [])
     host.limits = limits
+    host.foundingWait = foundingWait
     host.plantedBug = plantedBug
     if outdated.contains(node) { host.supportedVersion = 1 }
     let resolver = NameResolver(reactor) { name, done in
@@ -136,9 +139,15 @@ final class ShardWorld {
     var (host, reactor, resolver, logger) = try prepare(node, peers: Set(peers))
     host.founders = peers
     searches[node] = (reactor, peers)
-    try ClusterSearch(host, names: [:], resolver: resolver, reactor: reactor, logger: logger) {
-      [weak self] in self?.verdicts[node] = $0
-    }.start()
+    try FoundingInquiry(automatic: host, names: [:])!.ask(
+      on: reactor, resolver: resolver, logger: logger
+    ) {
+      [weak self] result in
+      switch result {
+      case .success(let start): self?.verdicts[node] = start
+      case .failure(let error): self?.failures[node] = error
+      }
+    }
   }
 
   private func settings(_ founders: [NodeID]) -> ShardSettings {
@@ -190,6 +199,7 @@ final class ShardWorld {
 
   /// Kills a node's process or, with `isSilent`, its machine.
   func crash(_ node: NodeID, isSilent: Bool = false) {
+    if let search = searches.removeValue(forKey: node) { end(search.reactor, of: node) }
     guard let dying = nodes.removeValue(forKey: node),
       let reactor = reactors.removeValue(forKey: node)
     else { return }
@@ -202,6 +212,18 @@ final class ShardWorld {
 
   func wipe(_ node: NodeID) throws {
     try FileManager.default.removeItem(atPath: "\(folder)/\(node)")
+  }
+
+  /// Runs `body` while some stopped nodes have empty folders in place of theirs, and stops them again.
+  func withoutVolumes(of ids: [NodeID], _ body: () throws -> Void) throws {
+    let files = FileManager.default
+    for id in ids { try files.moveItem(atPath: "\(folder)/\(id)", toPath: "\(folder)/\(id).kept") }
+    try body()
+    for id in ids {
+      crash(id)
+      if files.fileExists(atPath: "\(folder)/\(id)") { try wipe(id) }
+      try files.moveItem(atPath: "\(folder)/\(id).kept", toPath: "\(folder)/\(id)")
+    }
   }
 
   func block(_ a: NodeID, _ b: NodeID, _ isBlocked: Bool) {

@@ -11,7 +11,9 @@ extension ActorClientTests {
   func aClientNeedsACertificate() async throws {
     let nodes = try LoopbackNodes()
     try nodes.issueCertificates()
-    let clusters = try await nodes.startTills(2)
+    let clusters = try await [
+      nodes.start(1, founders: 2, [Till.self]), nodes.start(2, founders: 2, [Till.self]),
+    ]
     let client = try await nodes.connect(tls: nodes.certificates[1])
     #expect(try await client.till().sell("tea") == 1)
     nodes.options.callTimeout = .seconds(1)

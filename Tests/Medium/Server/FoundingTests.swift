@@ -62,6 +62,7 @@ extension ServerTests {
     func emptyMajority() async throws {
       let cluster = try TestCluster(timeout: .seconds(2))
       cluster.shards = 1
+      for node in TestCluster.nodes { cluster.adjust[node] = { $0.foundingWait = .zero } }
       for node in [NodeID(2), 3] { try cluster.start(node) }
       #expect(try eventually { try cluster.client(of: 3).ask("SET", "key", "value") == .ok })
       await cluster.stop(2)
@@ -69,6 +70,18 @@ extension ServerTests {
       await cluster.stop(3)
       try cluster.start(1)
       #expect(try cluster.client(of: 2).ask("SET", "key", "other", "NX") != .ok)
+      await cluster.stop()
+    }
+
+    @Test("a cluster serves once its last founder has started", arguments: [1, 16])
+    func lateFounder(shards: Int) async throws {
+      let cluster = try TestCluster(timeout: .seconds(1), reactors: [1: 2, 3: 3])
+      cluster.shards = shards
+      for node in [NodeID(1), 2] { try cluster.start(node) }
+      #expect(try cluster.client(of: 1).ask("SET", "key", "early") != .ok)
+      await cluster.stop(2)
+      for node in [NodeID(2), 3] { try cluster.start(node) }
+      #expect(try eventually { try cluster.client(of: 1).ask("GET", "key") == .null })
       await cluster.stop()
     }
 

@@ -59,7 +59,7 @@ distributed actor Stranger: DurableActor {
 
   private func start(
     _ name: String, node: Int = 1, of count: Int = 1, from backup: String? = nil,
-    actors: [any DurableActor.Type] = [Notebook.self],
+    actors: [any DurableActor.Type] = [Notebook.self], foundingWait: Duration? = nil,
     _ adjust: (inout ActorOptions) -> Void = { _ in }
   ) async throws -> ActorCluster {
     let peers = (1...count).map { (NodeID(UInt32($0)), "127.0.0.1:\(ports[$0 - 1])") }
@@ -69,6 +69,7 @@ distributed actor Stranger: DurableActor {
     configuration.logger.logLevel = .critical
     configuration.reactors = node == 2 ? 2 : 1
     configuration.commandBytesMax = 16 << 10
+    configuration.foundingWait = foundingWait
     var options = ActorOptions()
     options.shards = 2
     options.appVersion = 2
@@ -222,8 +223,8 @@ distributed actor Stranger: DurableActor {
       #expect(error.contains("the same backup"))
     }
     var second = try await start("new", node: 2, of: 3, from: Self.fixture)
-    try await first.actor(Notebook.self, "b").write("after the restore")
     let third = try await start("new", node: 3, of: 3, from: Self.fixture)
+    try await first.actor(Notebook.self, "b").write("after the restore")
     for isWiped in [false, true] {
       await second.stop()
       if isWiped { try FileManager.default.removeItem(atPath: folder + "/new/2") }
@@ -235,7 +236,10 @@ distributed actor Stranger: DurableActor {
 
   @Test func aFounderThatHasNotMetItsPeersGivesWay() async throws {
     try await start("new", of: 3, from: Self.fixture).stop()
-    let others = [try await start("new", node: 2, of: 3), try await start("new", node: 3, of: 3)]
+    let others = [
+      try await start("new", node: 2, of: 3, foundingWait: .zero),
+      try await start("new", node: 3, of: 3, foundingWait: .zero),
+    ]
     try await others[0].actor(Notebook.self, "a").write("founded empty")
     let error = await refusal { try await start("new", of: 3, from: Self.fixture).run() }
     #expect(error.contains("the same backup"))

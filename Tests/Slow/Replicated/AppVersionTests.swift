@@ -122,7 +122,7 @@ private enum Invalid: ProbeRelease { static let (version, isFaulty) = (0, false)
       Replicated.start(Probe<Sound2>(), nodes[1]), Replicated.start(Probe<Sound2>(), nodes[2]),
     ]
     try await Replicated.withReplica(Probe<Faulty2>(), nodes[3]) { faulty in
-      // A late founder catches up from a snapshot, which must not cover the faulty command.
+      // It may catch up from a snapshot, which must not cover the faulty command.
       try await wait { try await faulty.appVersion() == 2 }
       try await faulty.propose(1)
       try await sound[0].propose(-1)

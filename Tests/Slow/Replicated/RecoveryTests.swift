@@ -24,12 +24,16 @@ private struct Ticket: ReplicatedState, Codable {
 }
 
 extension Nodes {
-  fileprivate func start(_ ids: [NodeID], knowing last: NodeID = 9, isSharded: Bool) async throws
+  fileprivate func start(
+    _ ids: [NodeID], knowing last: NodeID = 9, isSharded: Bool, foundingWait: Duration? = nil
+  ) async throws
     -> [AppNode<Tally>]
   {
     var started: [AppNode<Tally>] = []
     for id in ids {
-      started.append(try await AppNode(Tally(), self[id, knowing: last], isSharded: isSharded))
+      var configuration = self[id, knowing: last]
+      configuration.foundingWait = foundingWait
+      started.append(try await AppNode(Tally(), configuration, isSharded: isSharded))
     }
     return started
   }
@@ -218,7 +222,7 @@ extension Nodes {
   /// The folder has the old log, and the new snapshots of only some groups.
   @Test(arguments: [1, 3]) func anInterruptedRecoveryIsRepeated(written: Int) async throws {
     let nodes = try Nodes(3)
-    let old = try await nodes.start([1, 2], isSharded: true)
+    let old = try await nodes.start([1, 2], isSharded: true, foundingWait: .zero)
     try await old[0].propose("")
     try await nodes.kill(old[0], 1)
     await old[1].stop()
@@ -243,7 +247,7 @@ extension Nodes {
       configuration.joinsAutomatically = true
       return try await AppNode(Tally(), configuration, isSharded: isSharded)
     }
-    let old = try await nodes.start([1, 2], isSharded: isSharded)
+    let old = try await nodes.start([1, 2], isSharded: isSharded, foundingWait: .zero)
     try await old[0].propose("")
     for node in old { await node.stop() }
     try nodes.wipe([2])

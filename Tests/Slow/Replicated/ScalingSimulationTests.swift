@@ -6,8 +6,8 @@ import Testing
 @testable import CycladesReplicated
 @testable import CycladesReplicatedTests
 
-/// Nodes that join automatically go from 1 or 3 to 5, to 3 and to 5 again. The world's clients would
-/// notice a second cluster, because its journals differ.
+/// Nodes that join automatically go from 1 or 3 to 5, to 3 and to 5 again. A founder may be late, and
+/// volumes may be missing. The world's clients would notice a second cluster, because its journals differ.
 private struct Scaling {
   private let cluster: ShardWorld
   private var size: UInt32 = 0
@@ -22,7 +22,19 @@ private struct Scaling {
     for next: UInt32 in flip() ? [1, 3, 5] : [3, 5] {
       // A new peer list may restart the old nodes, and one of them may come back empty.
       if size > 0, flip() { try crash(all, losingDisk: size > 1 && flip()) }
+      let isFirstStart = size == 0
       size = next
+      if isFirstStart, size > 1, flip() {
+        try expectNoService(without: all.randomElement(using: &cluster.random)!)
+      }
+      try settle()
+    }
+    if flip() {
+      let kept = all.randomElement(using: &cluster.random)!
+      try crash(all, losingDisk: false)
+      try cluster.withoutVolumes(of: all.filter { $0 != kept }) {
+        try expectNoService(without: kept)
+      }
       try settle()
     }
     try crash(flip() ? all : [1], losingDisk: true)
@@ -41,6 +53,17 @@ private struct Scaling {
     if losingDisk {
       try cluster.wipe(flip() ? nodes[0] : nodes.randomElement(using: &cluster.random)!)
     }
+  }
+
+  /// Starts all nodes but one with empty folders, which must found nothing, and stops them again.
+  private func expectNoService(without absent: NodeID) throws {
+    let empty = all.filter { $0 != absent }
+    for node in empty { try cluster.launch(node, peers: all) }
+    for _ in 0..<(flip() ? 40 : 200) { try cluster.run(for: .milliseconds(100)) }
+    guard cluster.leaderships.isEmpty else {
+      throw ShardWorld.Violation(description: "a cluster serves without node \(absent)")
+    }
+    try crash(empty, losingDisk: false)
   }
 
   /// Starts the missing nodes in any order, and restarts those that stop, as a supervisor would.

@@ -65,8 +65,9 @@ struct MembershipOptions: ParsableArguments {
     help: ArgumentHelp(
       """
       The peer addresses of the founding nodes; the same at every start. A host name need not \
-      resolve until its node runs. With an empty data folder this founds a new cluster, so if a \
-      cluster's only founding node has lost its data, start it with --join instead.
+      resolve until its node runs. Once all of them run with empty data folders, they found a \
+      new cluster. So if a cluster's only founding node has lost its data, start it with --join \
+      instead.
       """, valueName: "id=host:port,..."))
   var peers: String?
 
@@ -83,15 +84,16 @@ struct MembershipOptions: ParsableArguments {
     help: ArgumentHelp(
       """
       'new' lets founders with empty data folders found the cluster. Set 'existing' once it runs, so \
-      that nodes which have lost their volumes never found a second one. (default: new)
+      that they found no second one even if all of them lose their volumes. (default: new)
       """, valueName: "state"))
   var clusterState: String?
 
   @Option(
     help: ArgumentHelp(
       """
-      How long founders with empty data folders wait for the other founders, before a majority of \
-      them founds the cluster. (default: 15)
+      Let a majority of the founders found the cluster once they have waited this long for the \
+      others. Use it for a first start only: a missing founder may have the cluster's data. \
+      (default: only all founders found it)
       """, valueName: "seconds"))
   var foundingWait: Double?
 

@@ -125,10 +125,10 @@ struct ShardSettings {
     throw ReplicationError(.badConfiguration, "\(problem): correct it and start again (not done)")
   }
 
-  func foundingCheck(_ host: HostConfiguration, names: [NodeID: String]) throws(ReplicationError)
-    -> FoundingCheck?
+  func foundingInquiry(_ host: HostConfiguration, names: [NodeID: String]) throws(ReplicationError)
+    -> FoundingInquiry?
   {
-    try FoundingCheck(host, names: names) { peer, founding in
+    try FoundingInquiry(founder: host, names: names) { peer, founding in
       let problem = founding.replica.flatMap(Self.init).flatMap {
         difference(from: $0, here: "here", there: "on node \(peer)")
       }
