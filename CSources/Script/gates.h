@@ -1,5 +1,5 @@
 // The script runtime's version gates: the cluster version from which each behaviour holds. All
-// came with 0.2.0, and can go once the logs and nodes of 0.1.0 are no longer supported.
+// came with 0.2.0, and are needed only to replay old logs; see `VersionGate`.
 #pragma once
 
 enum {

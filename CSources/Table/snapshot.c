@@ -45,8 +45,6 @@ struct cyc_snapshot {
   uint64_t kept_bytes;
   cyc_table_state state;
   cyc_decoded decoded; /* of the last compact collection that was read */
-  bool sorts;
-  cyc_tree sorted; /* of the last listed collection, if it sorts */
 };
 
 /* ---- The queue --------------------------------------------------------------------------------*/
@@ -179,8 +177,6 @@ cyc_table_state cyc_table_snapshot_begin(cyc_table *table) {
   return snapshot->state;
 }
 
-void cyc_table_snapshot_sort(cyc_table *table) { table->snapshot->sorts = true; }
-
 static int by_position(const void *a, const void *b) {
   const cyc_entry *x = ((const kept *)a)->entry, *y = ((const kept *)b)->entry;
   return cyc_entry_precedes(x, y) ? -1 : cyc_entry_precedes(y, x);
@@ -254,15 +250,6 @@ bool cyc_table_snapshot_next(cyc_table *table, uint32_t bytes, cyc_table_piece *
       snapshot->decoded = cyc_compact_decode(entry, false);
       tree = snapshot->decoded.trees;
     }
-    if (snapshot->sorts && tree->order == CYC_TREE_LISTED) {
-      if (snapshot->offset == 0) {
-        cyc_tree_drop(&snapshot->sorted, &table->garbage);
-        cyc_tree_sweep(&table->garbage, tree->count + CYC_GARBAGE_STEP);
-        snapshot->sorted = cyc_tree_share(tree);
-        cyc_tree_sort(&snapshot->sorted, &table->garbage);
-      }
-      tree = &snapshot->sorted;
-    }
     piece->total = tree->count;
     if (cyc_entry_is_timed(entry)) piece->total += tree[1].count;
     piece->is_deadlines = snapshot->offset >= tree->count;
@@ -286,7 +273,6 @@ void cyc_table_snapshot_end(cyc_table *table) {
   if (snapshot == NULL) return;
   while (snapshot->count != 0) pop(snapshot, &table->garbage);
   cyc_decoded_free(&snapshot->decoded);
-  cyc_tree_drop(&snapshot->sorted, &table->garbage);
   free(snapshot->queue);
   if (snapshot->has_taken) cyc_retired_add(&table->retired, &snapshot->taken);
   free(snapshot);

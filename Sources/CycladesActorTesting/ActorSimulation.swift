@@ -144,8 +144,19 @@ public final class ActorSimulation: @unchecked Sendable {
       && nodes.healthyFrom[cluster.node, default: .zero] <= time
   }
 
-  /// Keeps the shards in the format of release 0.3.0. Call it before the workload first waits.
-  package func delayUpgrade(until time: Duration) { nodes.upgradesAt = time }
+  /// Begins the shards' logs with the commands of an earlier release, in their order. Call it before the
+  /// workload first waits. A command is repeated until it is known to have committed.
+  package func writeOldLog(_ commands: [(shard: Int, bytes: [UInt8])]) async {
+    nodes.isWritingOldLog = true
+    for (shard, bytes) in commands {
+      var isDone = false
+      while !isDone {
+        nodes.write(bytes, to: UInt32(shard), at: cluster.node) { isDone = isDone || $0 }
+        for _ in 0..<100 where !isDone { await sleep(for: .milliseconds(5)) }
+      }
+    }
+    nodes.isWritingOldLog = false
+  }
 
   /// Has a random node take a backup.
   package func backUp(to folder: String, plantsInconsistentCut: Bool) async throws {

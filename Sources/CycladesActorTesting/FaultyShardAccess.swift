@@ -5,21 +5,21 @@ import CycladesReplication
 import CycladesTransport
 
 /// Refuses writes, as a shard without a quorum or with a full disk does, delays them, as an overloaded
-/// node does, and delays the upgrade of shards, as a node of an earlier release does.
+/// node does, and keeps a node from leading actors while an old log is written.
 final class FaultyShardAccess: ShardAccess {
   private let base: any ShardAccess<ActorShard>
   private let refusesWrite: (UInt32) -> Bool
   private let writeDelay: () -> Duration?
-  private let isUpgraded: () -> Bool
+  private let mayLead: () -> Bool
 
   init(
     _ base: any ShardAccess<ActorShard>, refusesWrite: @escaping (UInt32) -> Bool,
-    writeDelay: @escaping () -> Duration?, isUpgraded: @escaping () -> Bool
+    writeDelay: @escaping () -> Duration?, mayLead: @escaping () -> Bool
   ) {
     self.base = base
     self.refusesWrite = refusesWrite
     self.writeDelay = writeDelay
-    self.isUpgraded = isUpgraded
+    self.mayLead = mayLead
   }
 
   func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion) {
@@ -44,16 +44,13 @@ final class FaultyShardAccess: ShardAccess {
 
   var lowestDeclaredVersion: Int? { base.lowestDeclaredVersion }
 
-  var runStatus: RunStatus? { isUpgraded() ? base.runStatus : nil }
+  var runStatus: RunStatus { base.runStatus }
   func runCounters(of shard: UInt32) -> RunCounters { base.runCounters(of: shard) }
   func isTransferring(shard: UInt32) -> Bool { base.isTransferring(shard: shard) }
   func holdAppVersion(_ isHeld: Bool) { base.holdAppVersion(isHeld) }
   func leader(of shard: UInt32) -> NodeID? { base.leader(of: shard) }
   func knownLeader(of shard: UInt32) -> NodeID? { base.knownLeader(of: shard) }
-  func term(of shard: UInt32) -> UInt64? { base.term(of: shard) }
-  func allRunCurrentRelease(shard: UInt32) -> Bool {
-    isUpgraded() && base.allRunCurrentRelease(shard: shard)
-  }
+  func term(of shard: UInt32) -> UInt64? { mayLead() ? base.term(of: shard) : nil }
   func machine(of shard: UInt32) -> TypedMachine<ActorShard>? { base.machine(of: shard) }
   func send(_ message: [UInt8], to node: NodeID) { base.send(message, to: node) }
   func confirmRead(of shard: UInt32, _ completion: @escaping Completion) {

@@ -19,8 +19,8 @@ final class SimulatedNodes {
 
   let executor = SteppedExecutor()
   var injectsFaults = true
-  /// Until then the shards stay in format 1.
-  var upgradesAt = Duration.zero
+  /// While it is set, no node leads actors, so the shards stay in format 1.
+  var isWritingOldLog = false
   /// There is one at a time, so that every shard can keep a quorum.
   private(set) var hasFault = false
   /// Whether deploys, joins and leaves are the only faults.
@@ -102,6 +102,12 @@ final class SimulatedNodes {
     BackupCoordinator([nodes[id]!.shards.calls], shardCount: options.shards, runtime: runtime)
   }
 
+  /// Proposes a command past the actors. A node that crashes meanwhile never calls `done`.
+  func write(_ command: [UInt8], to shard: UInt32, at id: NodeID, _ done: @escaping (Bool) -> Void)
+  {
+    nodes[id]?.shards.access.write(command, to: shard) { done((try? $0.get()) != nil) }
+  }
+
   var elapsed: Duration { world.now - start }
 
   /// Of each node and shard, while it leads.
@@ -171,8 +177,8 @@ final class SimulatedNodes {
         return nil
       }
       return duration(0..<400)
-    } isUpgraded: { [weak self] in
-      self.map { $0.elapsed >= $0.upgradesAt } ?? true
+    } mayLead: { [weak self] in
+      self?.isWritingOldLog != true
     }
     let cluster = ActorCluster(
       simulating: access, types, options, executor: executor, logger: logger

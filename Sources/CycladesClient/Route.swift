@@ -20,9 +20,6 @@ struct Route {
   /// different nodes could overtake each other.
   var isPublish = false
 
-  /// Whether the client splits it by shard if the cluster refuses it whole, as one below version 5 does.
-  var isSplittable: Bool { mayCrossShards && effect == .numbered }
-
   /// Adds the slots of more keys.
   mutating func include(_ more: ClosedRange<Int>) {
     firstSlot = firstSlot ?? (slots ?? more).lowerBound

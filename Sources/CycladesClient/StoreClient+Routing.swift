@@ -16,7 +16,7 @@ extension StoreClient {
       refresh()
       return retryLater(call)
     }
-    let isGathered = call.route.mayCrossShards && !call.route.isSplittable
+    let isGathered = call.route.mayCrossShards && call.effect != .numbered
     if !isGathered, slots.clamped(to: shard.slots) != slots {
       guard call.group == nil else { return failAcrossShards(call) }
       guard plainPorts.isKnown else { return moveToPlainPort(call, after: nil) }

@@ -62,8 +62,7 @@ extension StoreClient: StoreCommandSender {
     _ command: StoreCommand, _ route: Route
   ) async -> CallResult {
     if route.isBlocking { return await sendBlocking(command, route) }
-    let result = await submit(Call(command, route))
-    return route.isSplittable && result.isCrossShard ? await sendInParts(command) : result
+    return await submit(Call(command, route))
   }
 
   /// Runs commands atomically and exactly once, like MULTI and EXEC in a single request.
@@ -72,7 +71,7 @@ extension StoreClient: StoreCommandSender {
   /// in Redis, a command that fails yields ``StoreReply/error(_:)`` at its position, and the other
   /// commands still run.
   ///
-  /// - Throws: ``StoreClientError``; `crossSlot` for keys of several shards below cluster version 5.
+  /// - Throws: ``StoreClientError``.
   public nonisolated(nonsending) func transaction(
     _ commands: [StoreCommand]
   ) async throws(StoreClientError) -> [StoreReply] {

@@ -44,8 +44,7 @@ struct PlainPorts {
 
 /// Commands whose keys have several slots.
 extension StoreClient {
-  static let crossShardReason =
-    "the keys belong to different shards; give them the same {tag}, or finish the upgrade of all nodes"
+  static let crossShardReason = "the keys belong to different shards; give them the same {tag}"
 
   /// The plain port of a node or, while that is unreachable, of another. Until the ports are known
   /// it is the given address, which is a plain port already if the client was connected to one.
@@ -108,62 +107,6 @@ extension StoreClient {
   static func noPlainPortReason(_ failure: StoreClientError) -> String {
     "keys of several slots need a plain port, and CYCLADES STATUS did not give one "
       + "(\(failure.message)); connect to the plain ports, or give the keys the same {tag}"
-  }
-
-  /// Sends MSET, DEL or the like as one command per shard, each exactly once.
-  func sendInParts(_ command: StoreCommand) async -> CallResult {
-    var parts = split(command) { topology.shard(of: $0)?.slots.lowerBound ?? $0 }
-    var results = await perform(parts)
-    // The slots of a shard that is being split are apart already, whatever the slot map says.
-    parts = zip(parts, results).filter { $1.isCrossShard }.flatMap { part, _ in
-      split(part.command) { $0 }
-    }
-    results = results.filter { !$0.isCrossShard } + (await perform(parts))
-    var (replies, errors) = ([StoreReply](), [StoreClientError]())
-    for result in results {
-      switch result {
-      case .success(let reply): replies.append(reply)
-      case .failure(let error): errors.append(error)
-      }
-    }
-    guard let error = errors.first else {
-      guard case .integer = replies[0] else { return .success(replies[0]) }
-      return .success(.integer(Int64(replies.reduce(0) { $0 + ($1.integer ?? 0) })))
-    }
-    if replies.isEmpty, errors.allSatisfy({ $0.outcome == .notDone }) { return .failure(error) }
-    return .failure(
-      StoreClientError(
-        error.code, .unknown,
-        "\(error.message); the keys belong to several shards, and \(replies.count) of "
-          + "\(results.count) parts are known to be done", error.serverError))
-  }
-
-  /// Splits a write whose words are keys, each with its values, into one call per group of slots.
-  private func split(_ command: StoreCommand, by group: (_ slot: Int) -> Int) -> [Call] {
-    let (words, step) = (command.words, max(table[command]?.step ?? 1, 1))
-    // The server reports a missing value, before any part has run.
-    if (words.count - 1) % step != 0 { return [Call(command, Route(effect: .other))] }
-    var parts: [Int: (command: StoreCommand, route: Route)] = [:]
-    for position in stride(from: 1, to: words.count, by: step) {
-      let slot = KeySlot.of(words[position])
-      var part =
-        parts.removeValue(forKey: group(slot))
-        ?? (StoreCommand(command.name), Route(effect: .numbered))
-      part.command.append(contentsOf: words[position..<position + step].map(Array.init))
-      part.route.include(slot...slot)
-      part.route.needsPlainPort = part.route.slots != slot...slot
-      parts[group(slot)] = part
-    }
-    return parts.values.map { Call($0.command, $0.route) }
-  }
-}
-
-extension CallResult {
-  /// Whether a write was refused because its keys belong to several shards.
-  var isCrossShard: Bool {
-    guard case .failure(let error) = self else { return false }
-    return error.code == .crossSlot && error.outcome == .notDone
-      && error.serverError?.isOfClusterPort != true
   }
 }
 

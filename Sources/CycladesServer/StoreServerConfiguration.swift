@@ -100,7 +100,7 @@ public struct StoreServerConfiguration: Sendable {
   private static let defaultValueBytes = 512 << 20
   /// Larger values are uploaded in pieces, so timeouts need not allow for them.
   static let usualEntryValueBytes = 16 << 20
-  /// The largest value that fits into one log entry. Below cluster version 6 nothing is uploaded in
+  /// The largest value that fits into one log entry. A log below cluster version 6 has no uploads in
   /// pieces, so a limit other than the default applies here too.
   var entryValueBytes: Int {
     maximumValueBytes == Self.defaultValueBytes ? Self.usualEntryValueBytes : maximumValueBytes
@@ -201,6 +201,8 @@ public struct StoreServerConfiguration: Sendable {
   package var hostLimits = HostLimits()
   /// The highest cluster version that this node supports; tests set it to imitate other builds.
   package var supportedVersion = ClusterVersion.latest
+  /// The lowest one that it serves. Tests lower it with `supportedVersion`, to write an old log.
+  var versionFloor: ClusterVersion { min(.floor, supportedVersion) }
   /// Shards depend on it: `INCRBYFLOAT` adds in `long double`, and Lua converts numbers as the
   /// processor does.
   package var architecture = Architecture.native

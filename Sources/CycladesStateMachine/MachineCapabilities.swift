@@ -62,6 +62,14 @@ package protocol AnnouncingMachine: AnyObject {
   var isAnnouncing: Bool { get set }
 }
 
+/// A machine that applies commands by the rules of a cluster version, which a command raises.
+package protocol VersionedMachine {
+  /// The version by which the next command is applied. It never falls.
+  var versionNumber: UInt32 { get }
+  /// The command that raises it to `version`, and does nothing to a machine that has it.
+  func switchCommand(to version: UInt32) -> [UInt8]
+}
+
 /// A machine whose replicas may differ in their replies at times, without any fault.
 package protocol IntermittentlyAuditedMachine: AnyObject {
   /// While it is false, this replica takes no part in audits. The command that makes it true again

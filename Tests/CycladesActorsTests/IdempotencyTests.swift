@@ -83,7 +83,6 @@ struct RepeatedSales {
     options.plantedBug = bug
     options.callTimeout = seed % 3 == 0 ? .milliseconds(300) : .seconds(60)
     try ActorSimulation.run([Till.self], seed: seed, options: options) { simulation in
-      if seed % 4 == 0 { simulation.delayUpgrade(until: .seconds(2)) }
       try await withThrowingTaskGroup { group in
         for till in UInt64(0)..<4 {
           group.addTask { try await Self(simulation: simulation).run(till) }

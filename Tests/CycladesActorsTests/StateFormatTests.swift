@@ -15,7 +15,7 @@ import Testing
   private var snapshot: [UInt8] { get throws { try StateCodec.codable().encode(states) } }
 
   private mutating func commit<State: Codable & Sendable>(
-    _ state: State, _ request: ChangeRequest = .init(allowsDeltas: true)
+    _ state: State, _ request: ChangeRequest = .init()
   ) throws -> [UInt8]? {
 
     guard
@@ -80,7 +80,7 @@ import Testing
       keys = loaded
       return loaded
     }
-    let request = ChangeRequest(allowsDeltas: true, changeBytesMax: 1000)
+    let request = ChangeRequest(changeBytesMax: 1000)
     var sizes: [Int] = []
     while tracker.committed.hasStaleEntries, sizes.count < 10 {
       #expect(try commit(keys, request) == nil, "only a change carries a migration")

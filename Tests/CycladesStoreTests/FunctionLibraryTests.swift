@@ -175,3 +175,11 @@ struct FunctionLibraryTests {
     }
   }
 }
+
+extension FunctionLibrary {
+  /// The script by which a log below cluster version 3 calls a function.
+  fileprivate static func script(_ code: [UInt8], calling function: [UInt8]) -> [UInt8] {
+    let head: [UInt8] = Array("#!lua function=".utf8) + function
+    return head + code.drop { $0 != UInt8(ascii: "\n") }
+  }
+}

@@ -59,7 +59,6 @@ class RDBTest(unittest.TestCase):
     def setUpClass(cls):
         # With four nodes, none has a replica of every shard.
         cls.cluster = cls.enterClassContext(Servers(CYCLADES)).target("--shards", 8, nodes=4)
-        wait_for(lambda: cls.cluster.info("server")["redis_version"] != "7.0.15", "cluster version 3")
         fill(cls.cluster)
         cls.other = cls.enterClassContext(Client(cls.cluster.port, db=9))
         cls.other.set("key:1", "of another database")

@@ -334,8 +334,6 @@ typedef struct cyc_table_piece {
 
 /* Returns the sums of the table at this moment. O(1), but O(n) after 127 aborted ones in a row. */
 cyc_table_state cyc_table_snapshot_begin(cyc_table *table);
-/* Makes a snapshot that has just begun read listed trees as sorted ones. */
-void cyc_table_snapshot_sort(cyc_table *table);
 /* False at the end. The piece is valid until the table next changes or is next asked. */
 bool cyc_table_snapshot_next(cyc_table *table, uint32_t bytes, cyc_table_piece *piece);
 void cyc_table_snapshot_end(cyc_table *table);

@@ -61,10 +61,6 @@ struct ActorImage: Sendable {
 
   /// Runs one of the calls, in turn with the actor's others.
   static func perform(_ run: MethodRun, indexes: [IndexID]) {
-    guard run.rules.allowsDeltas else {
-      return run.result = .failure(
-        .unknownMethod, "a node of the cluster may still run Cyclades 0.3.0; upgrade all nodes")
-    }
     var arguments = run.work.arguments.makeIterator()
     guard let version: Int = try? arguments.next()?.decoded(), version <= run.rules.appVersion
     else {

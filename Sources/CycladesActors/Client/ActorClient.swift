@@ -72,7 +72,7 @@ final class ActorClient: Sendable {
     guard reply.withBytes({ $0.littleEndianInteger(as: UInt8.self) }) == 0 else {
       throw ReplicationError(
         wasResent ? .unknown : .incompatibleVersion,
-        "a node runs Cyclades 0.3.0, whose actors have no clients; upgrade all nodes")
+        "the node hosts no actors; check the address and the name of the cluster")
     }
     return (CallResult(decoding: reply[1..<reply.count]), wasResent)
   }

@@ -125,10 +125,7 @@ extension ActorCluster {
   private func renew(_ request: ArchiveRenewal) async -> ArchiveRenewal.Answer {
     var renewal = request
     renewal.tailBytesMax = max(memoryBudget / 8 / options.shards, 1 << 20)
-    guard let isAtVersion8 = await runtimes[0].call({ $0.access.runStatus != nil }) else {
-      return .stopped
-    }
-    guard isAtVersion8 else { return .needsUpgrade }
+    guard await runtimes[0].call({ _ in true }) != nil else { return .stopped }
     // The first shard decides between two archivers.
     let first = await renew(renewal, in: 0)
     guard first == .granted else { return first }

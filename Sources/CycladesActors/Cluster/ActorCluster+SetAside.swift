@@ -13,7 +13,7 @@ extension ActorCluster {
     var found: [SetAsideMessage] = []
     while found.count < limit, cursor.shard < options.shards {
       let request = SetAsideRequest.list(after: cursor.index, countMax: limit - found.count)
-      let page: [SetAsideList.Entry] = try await ask(request, of: cursor.shard) ?? []
+      let page: [SetAsideList.Entry] = try await ask(request, of: cursor.shard)
       found += page.map { SetAsideMessage($0, shard: cursor.shard) }
       if page.isEmpty { cursor.shard += 1 }
       cursor.index = page.last?.number ?? 0
@@ -26,7 +26,7 @@ extension ActorCluster {
   /// - Returns: False if it was retried or discarded before.
   @discardableResult public func retryMessage(_ id: SetAsideMessage.ID) async throws -> Bool {
     let position = try position(of: id)
-    return try await ask(.resolve(position.index, retries: true), of: position.shard) ?? false
+    return try await ask(.resolve(position.index, retries: true), of: position.shard)
   }
 
   /// Deletes a set-aside message.
@@ -34,7 +34,7 @@ extension ActorCluster {
   /// - Returns: False if it was retried or discarded before.
   @discardableResult public func discardMessage(_ id: SetAsideMessage.ID) async throws -> Bool {
     let position = try position(of: id)
-    return try await ask(.resolve(position.index, retries: false), of: position.shard) ?? false
+    return try await ask(.resolve(position.index, retries: false), of: position.shard)
   }
 
   private func position(of id: SetAsideMessage.ID) throws -> EventPosition {
@@ -46,15 +46,10 @@ extension ActorCluster {
     return position
   }
 
-  /// `nil` from a leader of release 0.3.0, whose shard has no such messages.
   private func ask<Value: Codable & Sendable>(_ request: SetAsideRequest, of shard: Int)
-    async throws -> Value?
+    async throws -> Value
   {
     let call = Request(actor: .shard(shard), invocation: try request.invocation())
-    do {
-      return try await submit(call, to: shard).decoded(droppingUnknownFields: true) as Value
-    } catch let error as ActorError where error.code == .unknownActor {
-      return nil
-    }
+    return try await submit(call, to: shard).decoded(droppingUnknownFields: true)
   }
 }

@@ -41,13 +41,7 @@ public struct ActorKeys: AsyncSequence, Sendable {
 
     private func fetch() async throws -> KeyPage {
       let call = Request(actor: .shard(shard), invocation: try request.invocation())
-      do {
-        return try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true)
-      } catch let error as ActorError where error.code == .unknownActor {
-        throw ActorError(
-          .unknownMethod, call.actor, .notDone,
-          "its leader runs Cyclades 0.3.0, which cannot list keys; upgrade all nodes")
-      }
+      return try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true)
     }
   }
 }

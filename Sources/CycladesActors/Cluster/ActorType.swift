@@ -257,7 +257,6 @@ final class ActorType: Sendable {
         || method.map { $0.isReadOnly ?? ($0.arity == 0 && value.count > 0) } ?? true,
       forbidsChanges: run.turn.isReadOnly,
       hasEffects: effects != nil, deletes: effects?.deletes == true, deletedState: deletedState,
-      allowsDeltas: run.rules.allowsDeltas, allowsStaging: run.rules.isAtVersion8,
       changeBytesMax: run.rules.commitBytesMax - byteCount,
       stateBytesMax: options.stateBytesMax, collectionBytesMax: options.collectionBytesMax,
       growthMax: growthMax)

@@ -126,14 +126,13 @@ final class MemoryShard: ShardAccess {
 
   var reachableNodes: [NodeID] { [node] }
   var lowestDeclaredVersion: Int? { machine.appVersion }
-  var runStatus: RunStatus? { RunStatus() }
+  var runStatus: RunStatus { RunStatus() }
   func runCounters(of shard: UInt32) -> RunCounters { RunCounters() }
   func isTransferring(shard: UInt32) -> Bool { false }
   func holdAppVersion(_ isHeld: Bool) {}
   func leader(of shard: UInt32) -> NodeID? { node }
   func knownLeader(of shard: UInt32) -> NodeID? { node }
   func term(of shard: UInt32) -> UInt64? { term }
-  func allRunCurrentRelease(shard: UInt32) -> Bool { true }
   func machine(of shard: UInt32) -> TypedMachine<ActorShard>? { machine }
   func confirmRead(of shard: UInt32, _ completion: @escaping Completion) {
     completion(.success([]))

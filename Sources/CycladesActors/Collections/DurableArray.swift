@@ -24,9 +24,6 @@ public struct DurableArray<Element: Codable & Sendable>: Sendable {
     return head.map { $0 + index } ?? entries.tree.slot(atRank: index)
   }
 
-  /// Earlier releases cannot read gaps, and only a method knows whether any of them runs.
-  private var mayHaveGaps: Bool { head == nil || Turn.current?.allowsGaps == true }
-
   private mutating func findHead() {
     let first = entries.tree.firstSlot() ?? 0
     head = entries.tree.firstSlot(from: first + count) == nil ? first : nil
@@ -59,7 +56,7 @@ extension DurableArray: RandomAccessCollection, MutableCollection, RangeReplacea
     precondition(range.lowerBound >= 0 && range.upperBound <= count, "Range out of bounds")
     let growth = elements.count - range.count
     let (before, after) = (0..<range.lowerBound, range.upperBound..<count)
-    let leavesGap = growth < 0 && !before.isEmpty && !after.isEmpty && mayHaveGaps
+    let leavesGap = growth < 0 && !before.isEmpty && !after.isEmpty
     guard var first = head, !leavesGap else { return replaceAmongGaps(range, with: elements) }
     for index in range { entries.tree[first + index] = nil }
     if before.count < after.count {
@@ -110,14 +107,8 @@ extension DurableArray: RandomAccessCollection, MutableCollection, RangeReplacea
   /// Removes the elements that satisfy a predicate.
   public mutating func removeAll(where isRemoved: (Element) throws -> Bool) rethrows {
     let removes = try map(isRemoved)
-    if mayHaveGaps {
-      for slot in indices.filter({ removes[$0] }).map(slot) { entries.tree[slot] = nil }
-      return findHead()
-    }
-    let longest = removes.split(separator: true).max { $0.count < $1.count }?.indices ?? 0..<0
-    for side in [longest.upperBound..<count, 0..<longest.lowerBound] {
-      replaceSubrange(side, with: side.filter { !removes[$0] }.map { self[$0] })
-    }
+    for slot in indices.filter({ removes[$0] }).map(slot) { entries.tree[slot] = nil }
+    findHead()
   }
 
   /// The elements that satisfy a predicate, in an array that shares storage with this one.

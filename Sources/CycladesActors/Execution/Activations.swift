@@ -22,7 +22,6 @@ final class Activation: @unchecked Sendable {
     /// Whether the job goes on after a method with changes.
     var runsAhead = false
     var refusals: Refusals?
-    var allowsDeltas = false
     /// Whether the log has the indexes of this release, so that commits maintain them.
     var maintainsIndexes = false
     /// Whether actors may still lack entries.
@@ -30,7 +29,6 @@ final class Activation: @unchecked Sendable {
     /// Whether the closure of an index traps on a stored state, so that it may see only new ones.
     var hasTrappedIndex = false
     /// Of the cluster.
-    var isAtVersion8 = false
     var appVersion: Int32 = 1
     /// For the result, the state and the effects of one method.
     var commitBytesMax = 0

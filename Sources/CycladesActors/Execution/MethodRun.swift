@@ -64,7 +64,6 @@ final class MethodRun: @unchecked Sendable {
     if !isKnownUniquelyReferenced(&turn) { turn = Turn() }
     turn.begin(activation.actor, callers: work.callers)
     turn.appVersion = rules.appVersion
-    turn.allowsGaps = rules.isAtVersion8
     work.activation = activation
     self.work = work
     self.number = number

@@ -53,12 +53,12 @@ package struct ActorCommand: Sendable {
   enum Kind {
     /// Begins an epoch, and returns it. Activations of earlier ones can no longer commit.
     case claim
-    /// A `Commit` in format 1, whose result it returns.
+    /// A `Commit` in format 1, whose result it returns. It is only replayed.
     case commit([UInt8])
     /// Returns `FullMailboxes`.
     case deliver(Delivery)
     case fire(timer: String, Envelope)
-    /// Begins format 2, which the kinds below need. Release 0.3.0 stops at it.
+    /// Begins format 2, which the kinds below need.
     case upgrade(shardCount: UInt32)
     case fail(MessageFailure)
     /// Retries or discards a set-aside message, and returns whether it was there.
@@ -184,8 +184,8 @@ package struct ActorCommand: Sendable {
     }
   }
 
-  /// The bytes to propose. They are urgent, because a leader of release 0.3.0 limits the backlog of
-  /// its relay, and two shards could then wait for each other.
+  /// The bytes to propose. They are urgent, so that the backlog of a relay that format 1 has
+  /// registered holds up none of them.
   func encoded(key: IdempotencyKey? = nil) -> [UInt8] {
     Reply.bytes { output in
       if var key {

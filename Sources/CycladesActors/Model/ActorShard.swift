@@ -39,7 +39,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   /// By shard, the position of its last message that has arrived here.
   private(set) var delivered: [Int: UInt64] = [:]
   private var messageCount: UInt64 = 0
-  /// `nil` in format 1, which release 0.3.0 reads.
+  /// `nil` in format 1, in which every log begins. A leader upgrades the shard before its first epoch.
   private(set) var held: Format2?
   /// The states that are arriving from a backup; `nil` for none.
   private var uploads: ActorStates?

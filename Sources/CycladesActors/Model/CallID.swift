@@ -12,7 +12,7 @@ struct CallID: Hashable, Sendable {
   /// Longer than any caller retries; see `CallKeys.isTooOld`.
   static let lifetimeMilliseconds: UInt64 = 3_600_000
 
-  /// Release 0.3.0 reads this as the name and the sequence of an `IdempotencyKey`. The name is `s`,
+  /// Logs store this as the name and the sequence of an `IdempotencyKey`. The name is `s`,
   /// and then the session and the slot in digits of seven bits.
   func append(to output: inout Reply) {
     let digits = Self.spread(session >> 49 | UInt64(slot) << 21)

@@ -140,7 +140,7 @@ struct Commit: ~Escapable {
     key = flags.contains(.key) ? try CallKey(from: &input) : nil
   }
 
-  // MARK: Format 1
+  // MARK: Format 1, which is only replayed
 
   @_lifetime(copy input) @_lifetime(input: copy input)
   init(format1 input: inout ByteReader, epoch: inout UInt64) throws {
@@ -153,19 +153,6 @@ struct Commit: ~Escapable {
     state = try flags.contains(.state) ? input.fieldSpan() : input.fields(0)
     result = try input.fieldSpan()
     effects = try TurnEffects(flags, listsFrom: &input)
-  }
-
-  /// What follows the kind.
-  func format1(epoch: UInt64) -> [UInt8] {
-    var output = Reply()
-    output.append(name)
-    output.append(littleEndian: epoch)
-    output.append(littleEndian: consumed)
-    output.append(flags.subtracting([.call, .effects]).rawValue)
-    if hasState { output.append(sized: state) }
-    output.append(sized: result)
-    (effects ?? TurnEffects()).appendLists(to: &output)
-    return output.bytes
   }
 }
 

@@ -27,8 +27,6 @@ final class Turn: @unchecked Sendable {
   private(set) var actor = ActorAddress(type: "", key: "")
   var method = ""
   var appVersion: Int32 = 1
-  /// Whether all nodes read a `DurableArray` whose slots have gaps.
-  var allowsGaps = false
   /// Whether a watch has called the method, directly or through others.
   var isReadOnly = false
   /// The actors whose methods wait for this one, outermost first.

@@ -36,7 +36,6 @@ final class ActorRuntime {
   private(set) lazy var reader = RunReader(reactor)
   /// By shard, the blocks that activations and idempotency keys have read from runs.
   var coldReadCounts: [Int]
-  var listings = KeyListings()
   /// The log time of actors in memory, which their test controls.
   var manualTime: UInt64?
   private(set) var kinds: [String: ActorKind] = [:]
@@ -391,6 +390,5 @@ final class ActorRuntime {
 
   func send(_ message: NodeMessage, about shard: UInt32, to target: NodeID) {
     send(about: shard, to: target, message.append)
-    if message.endsFrame { frames.flush(to: target) }
   }
 }

@@ -163,14 +163,10 @@ final class Backpressure {
     }
   }
 
-  /// As a call it shares a frame, and then a batch of the recipients' leader. A leader of release
-  /// 0.3.0 needs a command instead.
+  /// As a call it shares a frame, and then a batch of the recipients' leader.
   private func send(
     _ delivery: Delivery, to target: UInt32, _ done: @escaping (SmallBytes?) -> Void
   ) {
-    guard runtime.access.allRunCurrentRelease(shard: target) else {
-      return runtime.propose(.deliver(delivery), to: target, done)
-    }
     let field = Reply.bytes {
       let start = $0.beginSized()
       delivery.append(to: &$0)

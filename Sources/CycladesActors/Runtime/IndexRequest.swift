@@ -54,7 +54,7 @@ struct IndexRequest: Codable {
         "the release on node \(runtime.node) does not declare it. Finish the rollout, also to this caller"
     }
     guard let fill = entry?.fill else {
-      return "it is filled once all nodes have upgraded from Cyclades 0.4.0"
+      return "its fill has not begun. Retry later"
     }
     if let problem = fill.problem { return "it cannot be filled because of \(problem)" }
     return

@@ -30,7 +30,7 @@ final class Indexer {
   }
 
   private enum Phase {
-    /// Until all nodes know cluster version 8.
+    /// Until a release declares an index.
     case undeclared
     /// For the commits of methods that began earlier, and so have no entries.
     case awaitingJobs, awaitingCommit
@@ -69,12 +69,8 @@ final class Indexer {
 
   /// Whether a shard needs a leader for its indexes.
   static func hasWork(_ state: ActorShard, _ runtime: ActorRuntime) -> Bool {
-    guard let catalog = state.indexes?.catalog else { return canBegin(state, runtime) }
+    guard let catalog = state.indexes?.catalog else { return !runtime.indexes.isEmpty }
     return catalog.hasFills || !catalog.matches(runtime.indexes)
-  }
-
-  private static func canBegin(_ state: ActorShard, _ runtime: ActorRuntime) -> Bool {
-    !runtime.indexes.isEmpty && state.isUpgraded && runtime.access.runStatus != nil
   }
 
   func stop() {
@@ -83,7 +79,7 @@ final class Indexer {
   }
 
   private func declare(_ state: ActorShard) {
-    guard state.indexes != nil || gate.isUpgraded && Self.canBegin(state, runtime) else { return }
+    guard state.indexes != nil || !runtime.indexes.isEmpty else { return }
     let catalog = state.indexes?.catalog ?? IndexCatalog()
     let isCurrent = catalog.matches(runtime.indexes)
     if runtime.bug == .staleIndexRow, runtime.indexes.isEmpty { return }

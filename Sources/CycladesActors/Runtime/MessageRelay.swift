@@ -25,9 +25,6 @@ final class MessageRelay {
   private var due: [Int] = []
   /// The shards for which too many messages wait.
   private(set) var backedUp = Set<Int>()
-  /// Stands in for the shard's outbox in format 1.
-  private var eventOutbox: Outbox?
-  private var isAcknowledgingEvents = false
   private var isStopped = false
 
   private static let queuedMax = 100_000
@@ -47,16 +44,14 @@ final class MessageRelay {
   }
 
   static func hasBacklog(_ machine: TypedMachine<ActorShard>) -> Bool {
-    if let outbox = machine.state.held?.outbox { return !outbox.queues.isEmpty }
-    let last = machine.effects.events.lastByType[Outbox.eventType] ?? 0
-    return last > machine.effects.acknowledged(by: Outbox.handlerName) ?? 0
+    machine.state.held?.outbox.queues.isEmpty == false
   }
 
   var isDue: Bool { !due.isEmpty }
 
   var isIdle: Bool {
-    guard let machine = runtime.access.machine(of: shard) else { return true }
-    return outbox(machine).queues.allSatisfy {
+    guard let outbox = runtime.access.machine(of: shard)?.state.held?.outbox else { return true }
+    return outbox.queues.allSatisfy {
       $1.messages(after: routes[$0]?.delivered ?? 0).isEmpty
     }
   }
@@ -72,7 +67,7 @@ final class MessageRelay {
   }
 
   func step(_ machine: TypedMachine<ActorShard>) {
-    let queues = outbox(machine).queues
+    let queues = machine.state.held?.outbox.queues ?? [:]
     while let target = due.popLast() {
       guard let queue = queues[target] else { continue }
       if queue.messages.count >= Self.queuedMax || queue.byteCount >= ActorMailbox.bytesMax {
@@ -85,16 +80,12 @@ final class MessageRelay {
   /// Retries, and removes what has arrived. Under load that shares a batch with commits.
   func tick(_ machine: TypedMachine<ActorShard>) {
     backedUp = []
-    let outbox = outbox(machine)
-    for target in outbox.queues.keys.sorted() {
+    for target in machine.state.held?.outbox.queues.keys.sorted() ?? [] {
       due.append(target)
-      guard gate.isUpgraded, let route = routes[target], route.delivered > route.acknowledged else {
-        continue
-      }
+      guard let route = routes[target], route.delivered > route.acknowledged else { continue }
       gate.append(.acknowledge(target: UInt32(target), through: route.delivered))
       routes[target]?.acknowledged = route.delivered
     }
-    if eventOutbox != nil { acknowledgeEvents(outbox, machine) }
     if isDue { step(machine) }
   }
 
@@ -111,7 +102,6 @@ final class MessageRelay {
         return routes[target]!.resumesAt = runtime.reactor.now + Self.retryInterval
       }
       routes[target]?.delivered = last
-      eventOutbox?.remove(for: target, through: last)
       due.append(target)
       runtime.wake(shard)
     }
@@ -136,30 +126,5 @@ final class MessageRelay {
         to: runtime.shard(of: envelope.actor)
       ) { _ in }
     }
-  }
-
-  // MARK: Format 1
-
-  private func outbox(_ machine: TypedMachine<ActorShard>) -> Outbox {
-    if let outbox = machine.state.held?.outbox {
-      eventOutbox = nil
-      return outbox
-    }
-    if eventOutbox == nil {
-      let acknowledged = machine.effects.acknowledged(by: Outbox.handlerName) ?? 0
-      eventOutbox = Outbox(shardCount: runtime.options.shards, after: acknowledged)
-    }
-    eventOutbox!.read(machine.effects.events)
-    return eventOutbox!
-  }
-
-  private func acknowledgeEvents(_ outbox: Outbox, _ machine: TypedMachine<ActorShard>) {
-    let index = outbox.queues.values.map { $0.messages[0].index - 1 }.min() ?? outbox.last
-    guard Self.hasBacklog(machine),
-      index > machine.effects.acknowledged(by: Outbox.handlerName) ?? 0,
-      !exchange(&isAcknowledgingEvents, with: true)
-    else { return }
-    let command = ExtendedCommand.handler(.acknowledge(Outbox.handlerName, through: index))
-    runtime.write(command.encoded(), to: shard) { [self] _ in isAcknowledgingEvents = false }
   }
 }

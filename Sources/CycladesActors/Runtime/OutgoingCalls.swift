@@ -150,7 +150,7 @@ final class OutgoingCalls {
   /// A leader keeps no slots for the runtime's own calls.
   private func canInquire(_ call: Call) -> Bool {
     if case .closure = call.waiter { return false }
-    return runtime.access.allRunCurrentRelease(shard: call.shard)
+    return true
   }
 
   private func inquire(_ call: inout Call, at target: NodeID) {

@@ -16,8 +16,6 @@ final class OutputGate {
     fileprivate(set) var works: [Work] = []
     /// Each is told whether the batch has committed.
     fileprivate(set) var completions: [(Bool) -> Void] = []
-    /// The calls whose commits format 1 has refused, because their slots were reused.
-    fileprivate(set) var superseded: [CallID] = []
   }
 
   private enum Flight { case none, waiting, confirmed, committed, failed }
@@ -33,8 +31,6 @@ final class OutputGate {
   private var spares: [Batch] = []
   private var flight = Flight.none
   private var lingersUntil: Instant?
-  /// Whether all uncommitted records go into the log in format 2.
-  private(set) var isUpgraded: Bool
 
   /// Whether records wait because a node's disk is behind with its runs.
   private(set) var isThrottled = false
@@ -53,7 +49,6 @@ final class OutputGate {
     self.shard = shard
     self.runtime = runtime
     epoch = state.epoch
-    isUpgraded = state.isUpgraded
     bytesMax = min(runtime.commandBytesMax, 4 << 20) - Commit.overheadMax
     header = Self.header(epoch: epoch)
   }
@@ -113,16 +108,10 @@ final class OutputGate {
     batch.command.clear(keptBytesMax: 64 << 10)
     batch.works.removeAll(keepingCapacity: true)
     if !batch.completions.isEmpty { batch.completions.removeAll(keepingCapacity: true) }
-    batch.superseded = []
     if spares.count < 2 { spares.append(batch) }
   }
 
   private var replica: ActorShard? { runtime.access.machine(of: shard)?.state }
-
-  /// Notices an upgrade, unless commands of format 1 are in flight.
-  func checkFormat() {
-    if !isUpgraded, flight == .none { isUpgraded = replica?.isUpgraded == true }
-  }
 
   /// - Parameter expectsWork: Whether methods are running. A batch with only deliveries then waits
   ///   briefly for them, or a busy actor's commits would get only every second batch.
@@ -144,7 +133,6 @@ final class OutputGate {
       if runtime.bug == .staleRead { return landed(.committed) }
       return runtime.access.confirmRead(of: shard, onConfirmation)
     }
-    guard isUpgraded else { return proposeInFormat1(batch) }
     runtime.access.write(batch.command.bytes, to: shard, onReply)
     if runtime.bug == .staleCommit {
       let copy = Self.header(epoch: epoch + 1) + batch.command.bytes[header.count...]
@@ -158,41 +146,5 @@ final class OutputGate {
     for batch in exchange(&batches, with: []) {
       for completion in batch.completions { completion(false) }
     }
-  }
-
-  /// Makes each record a command, for replicas of release 0.3.0. No actor runs ahead in such a shard,
-  /// so the records are independent.
-  private func proposeInFormat1(_ batch: Batch) {
-    let bytes = batch.command.bytes
-    var input = ByteReader(bytes.rawSpan, at: header.count)
-    var (pendingCount, hasFailed) = (1, false)
-    func ended(_ isDone: Bool) {
-      hasFailed = hasFailed || !isDone
-      pendingCount -= 1
-      if pendingCount == 0 { landed(hasFailed ? .failed : .confirmed) }
-    }
-    while let kind = input.read(UInt8.self) {
-      pendingCount += 1
-      guard kind == Commit.kind else {
-        runtime.propose(try! ActorCommand(kind: kind, from: &input).kind, to: shard) {
-          ended($0 != nil)
-        }
-        continue
-      }
-      let commit = try! Commit(from: &input)
-      let (call, key) = (commit.call, commit.call?.idempotencyKey)
-      runtime.write(
-        ActorCommand(.commit(commit.format1(epoch: epoch))).encoded(key: key), to: shard
-      ) { [self] reply in
-        guard case .success(let reply) = reply else { return ended(false) }
-        if (try? ActorRuntime.coder.output(from: reply)) != nil { return ended(true) }
-        let effects = runtime.access.machine(of: shard)?.effects
-        guard let call, let key, effects?.reply(for: key.name, at: 0)?.sequence ?? 0 > key.sequence
-        else { return ended(false) }
-        batch.superseded.append(call)
-        ended(true)
-      }
-    }
-    runtime.confirmRead(of: shard) { ended($0 != nil) }
   }
 }

@@ -84,7 +84,7 @@ final class Scheduler {
     wake(activation)
   }
 
-  func wakeAllRecipients(_ machine: TypedMachine<ActorShard>) {
+  private func wakeAllRecipients(_ machine: TypedMachine<ActorShard>) {
     arrivalsThrough = machine.effects.events.last
     for actor in machine.state.recipients { wake(recipient: actor) }
   }
@@ -143,13 +143,11 @@ final class Scheduler {
   /// while it is being rebuilt.
   ///
   /// - Parameter expired: Takes a call whose caller has timed out.
-  func dispatch(isUpgraded: Bool, refusals: Refusals?, expired: (Work, Activation) -> Void) -> Bool
-  {
+  func dispatch(refusals: Refusals?, expired: (Work, Activation) -> Void) -> Bool {
     if ready.isEmpty { return true }
     let now = runtime.reactor.now
     var replica: ActorShard?
     let room = runtime.budget.isDiskFull ? 0 : runtime.memory?.room ?? .max
-    let isAtVersion8 = isUpgraded && runtime.access.runStatus != nil
     let (limiter, drainAdmits) = (runtime.limiter, runtime.drains.admission(in: shard, runtime))
     // A permit that is passed on makes another actor ready.
     var position = 0
@@ -159,7 +157,7 @@ final class Scheduler {
       activation.isReady = false
       defer { if !activation.isRunning { limiter?.release(activation) } }
       if activation.heldByteCount >= Activation.heldBytesMax { continue }
-      let runsAhead = isUpgraded && activation.kind?.pipelinesCalls == true
+      let runsAhead = activation.kind?.pipelinesCalls == true
       if activation.uncommittedCount > 0 {
         // The replica's state and mailbox are behind the actor.
         guard runsAhead, activation.instance != nil,
@@ -198,9 +196,9 @@ final class Scheduler {
       activation.load = .none
       activation.rules = .init(
         runsCalls: runsCalls, runsAhead: runsAhead, refusals: refusals,
-        allowsDeltas: isUpgraded, maintainsIndexes: maintainsIndexes,
+        maintainsIndexes: maintainsIndexes,
         isFillingIndexes: isFillingIndexes, hasTrappedIndex: hasTrappedIndex,
-        isAtVersion8: isAtVersion8 || maintainsIndexes, appVersion: appVersion,
+        appVersion: appVersion,
         commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count,
         room: room)
       activation.prefersMessage = runsCalls

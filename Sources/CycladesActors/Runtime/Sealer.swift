@@ -23,7 +23,7 @@ struct Sealer {
 
   /// Whether a seal is due, and if so whether it is to compact the runs.
   static func dueSeal(_ machine: TypedMachine<ActorShard>, _ budget: StorageBudget) -> Bool? {
-    guard budget.isAtVersion8, let sealBytes = budget.sealBytes else { return nil }
+    guard let sealBytes = budget.sealBytes else { return nil }
     if let cold = machine.state.cold {
       // A compaction rewrites all that is left, so it waits for much garbage while there is room.
       let garbage = cold.peakByteCount - cold.byteCount
@@ -35,7 +35,7 @@ struct Sealer {
 
   mutating func tick(_ machine: TypedMachine<ActorShard>, _ budget: StorageBudget, at now: Instant)
   {
-    guard gate.isUpgraded, budget.isAtVersion8, budget.sealBytes != nil,
+    guard budget.sealBytes != nil,
       machine.state.runs.sealCount == sealCount
     else { return }
     if let compacts = Self.dueSeal(machine, budget), !compacts || now >= compactAt {
@@ -60,7 +60,7 @@ struct Sealer {
     if change.count > 0 { activation.footprint.bufferedAt = sealCount }
     let keyByteCount = work.call == nil ? 0 : work.key?.byteCount ?? 0
     let isStaged =
-      activation.rules.isAtVersion8 && state != nil && work.effects?.restores != true
+      state != nil && work.effects?.restores != true
       && work.byteCount + keyByteCount > activation.rules.commitBytesMax
     if isStaged { stage(exchange(&state!.bytes, with: .empty), activation) }
     guard isStaged || sealCount > 0 && change != SizeChange() else { return nil }

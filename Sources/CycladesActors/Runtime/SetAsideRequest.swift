@@ -36,7 +36,6 @@ enum SetAsideRequest: Codable {
           }
         answer(try? SmallBytes(encoding: Array(page)))
       case .resolve(let number, let retries):
-        guard machine.state.isUpgraded else { return answer(try? SmallBytes(encoding: false)) }
         runtime.propose(
           .resolve(number, retries: retries), key: id.idempotencyKey, to: shard, answer)
       }

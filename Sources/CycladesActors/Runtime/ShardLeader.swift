@@ -25,18 +25,14 @@ final class ShardLeader {
   private(set) var calls = IncomingCalls()
   private var hasNewEvents = false
   private var identified = IdentifiedCalls()
-  private let startedAt: Instant
 
   /// A message that was only near a crash is set aside after this many.
   private static let suspicionsMax = 2
-  /// How long a new leader may take to learn that all nodes run this release.
-  private static let upgradeGrace = Duration.seconds(5)
 
   init(_ shard: UInt32, _ machine: TypedMachine<ActorShard>, _ runtime: ActorRuntime) {
     self.shard = shard
     self.runtime = runtime
     epoch = machine.state.epoch
-    startedAt = runtime.reactor.now
     gate = OutputGate(shard, machine.state, runtime)
     sealer = Sealer(gate, machine.state)
     scheduler = Scheduler(shard, machine, runtime)
@@ -72,7 +68,7 @@ final class ShardLeader {
 
   func tick(activationsMax: Int) {
     guard let machine else { return resign() }
-    if !gate.isUpgraded || gate.isThrottled { runtime.wake(shard) }
+    if gate.isThrottled { runtime.wake(shard) }
     sealer.tick(machine, runtime.budget, at: runtime.reactor.now)
     calls.expire(at: runtime.reactor.now)
     scheduler.tick(activationsMax: activationsMax)
@@ -91,19 +87,13 @@ final class ShardLeader {
     gate.release(ended)
     runtime.memory?.measure(shard, runtime)
     if hasResigned { return }
-    let wasUpgraded = gate.isUpgraded
-    gate.checkFormat()
-    if exchange(&hasNewEvents, with: false) || relay.isDue || gate.isUpgraded != wasUpgraded {
+    if exchange(&hasNewEvents, with: false) || relay.isDue {
       guard let machine else { return resign() }
-      // Timers that waited for a failed message can run now.
-      if gate.isUpgraded != wasUpgraded { scheduler.wakeAllRecipients(machine) }
       scheduler.readArrivals(machine)
       relay.step(machine)
     }
     let refusals = runtime.backpressure.refusals(andShards: relay.backedUp)
-    let isCurrent = scheduler.dispatch(
-      isUpgraded: gate.isUpgraded, refusals: refusals
-    ) { work, activation in
+    let isCurrent = scheduler.dispatch(refusals: refusals) { work, activation in
       if let identity = work.identity {
         runtime.later { [self] in admitDuplicates(of: identity, activation) }
       }
@@ -221,26 +211,16 @@ final class ShardLeader {
   private func reply(insteadOfRunning identity: CallIdentity, _ id: CallID, of actor: ActorAddress)
     -> NodeMessage?
   {
-    func refusal(_ code: ActorError.Code, _ reason: String) -> NodeMessage {
-      .answer(id, CallResult.failure(code, reason).encoded, isFinal: false)
-    }
-    if !gate.isUpgraded, !runtime.access.allRunCurrentRelease(shard: shard),
-      runtime.reactor.now - startedAt > Self.upgradeGrace
-    {
-      return refusal(
-        .unknownMethod,
-        "a node may still run Cyclades 0.3.0; idempotency keys and clients work once all nodes have "
-          + "started with this release")
-    }
-    guard gate.isUpgraded, let machine else { return .redirect(id, leader: nil, isVoid: true) }
+    guard let machine else { return .redirect(id, leader: nil, isVoid: true) }
     if let result = machine.keptResult(identity, of: actor, at: runtime.logTime) {
       return .answer(id, result, isFinal: true)
     }
     guard let madeAt = identity.client?.madeAt,
       CallKeys.isTooOld(madeAt: madeAt, now: runtime.wallClockMilliseconds)
     else { return nil }
-    return refusal(
+    let refusal = CallResult.failure(
       .timeout, "the client's clock is far behind that of node \(runtime.node); correct the clocks")
+    return .answer(id, refusal.encoded, isFinal: false)
   }
 
   /// Whether a call need not run, because it has run before or its caller has given up.
@@ -373,7 +353,7 @@ final class ShardLeader {
         continue
       }
       if let identity = work.identity { admitDuplicates(of: identity, activation) }
-      if !isDone || batch.superseded.contains(call.id) {
+      if !isDone {
         if work.changesActor, !activation.isRunning { activation.instance = nil }
         calls.remove(call.id)
         runtime.send(.redirect(call.id, leader: nil, isVoid: false), about: shard, to: call.origin)
@@ -417,7 +397,7 @@ final class ShardLeader {
       return
     }
     let countMax = failuresMax(of: work)
-    guard gate.isUpgraded, let message = work.message, let activation = work.activation,
+    guard let message = work.message, let activation = work.activation,
       countMax != nil || message.failures == nil
     else { return }
     let failure = MessageFailure(

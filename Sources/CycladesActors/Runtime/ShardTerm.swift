@@ -11,7 +11,7 @@ final class ShardTerm {
   /// The calls that wait for the epoch.
   private var early: [(id: CallID, origin: NodeID, record: [UInt8])] = []
   private var isExpiring = false
-  private var isClaiming = false, isUpgrading = false, isOver = false
+  private var isClaiming = false, isOver = false
 
   init(_ number: UInt64, of shard: UInt32, _ runtime: ActorRuntime) {
     self.number = number
@@ -26,12 +26,9 @@ final class ShardTerm {
 
   private var needsEpoch: Bool {
     guard early.isEmpty, let machine else { return !early.isEmpty }
-    return machine.state.hasMessages || MessageRelay.hasBacklog(machine) || canUpgrade
+    return machine.state.hasMessages || MessageRelay.hasBacklog(machine)
+      || !machine.state.isUpgraded
       || Sealer.dueSeal(machine, runtime.budget) != nil || Indexer.hasWork(machine.state, runtime)
-  }
-
-  private var canUpgrade: Bool {
-    machine?.state.isUpgraded == false && runtime.access.allRunCurrentRelease(shard: shard)
   }
 
   /// Whether a call is in progress. Before the epoch, a lost one is left to the next inquiry.
@@ -45,9 +42,6 @@ final class ShardTerm {
   func tick(activationsMax: Int) {
     expireKeys()
     guard let leader else { return claimIfNeeded() }
-    if !leader.gate.isUpgraded, canUpgrade, !exchange(&isUpgrading, with: true) {
-      upgrade { [self] _ in isUpgrading = false }
-    }
     leader.tick(activationsMax: activationsMax)
   }
 
@@ -82,19 +76,13 @@ final class ShardTerm {
   private func claimIfNeeded() {
     guard !isClaiming, needsEpoch else { return }
     isClaiming = true
-    if machine?.state.isUpgraded == true { return claim(isPrepared: true) }
-    if canUpgrade { return upgrade(claim) }
-    // The backlog has no limit, because reaching it would hold up all messages and timers.
-    let command = HandlerCommand.register(
-      Outbox.handlerName, type: Outbox.eventType, backlogMax: .max)
-    runtime.write(ExtendedCommand.handler(command).encoded(), to: shard) { [self] in
-      claim(isPrepared: (try? $0.get()) != nil)
-    }
+    // Format 1 is only replayed.
+    machine?.state.isUpgraded == true ? claim(isPrepared: true) : upgrade(claim)
   }
 
   private func claim(isPrepared: Bool) {
     guard isPrepared, !isOver, let machine else { return end() }
-    guard machine.state.isUpgraded, runtime.bug != .lateClaim else {
+    guard runtime.bug != .lateClaim else {
       return runtime.propose(.claim, to: shard) { [self] output in
         begin(epoch: output?.withBytes { $0.littleEndianInteger(as: UInt64.self) })
       }

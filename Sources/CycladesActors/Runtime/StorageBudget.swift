@@ -38,7 +38,6 @@ struct StorageBudget {
   /// These hold for any node of the cluster.
   private(set) var isDiskSlow = false
   private(set) var isDiskFull = false
-  private(set) var isAtVersion8 = false
   /// Whether the actors that were not used lately are to be evicted now.
   private(set) var isOverBudget = false
 
@@ -68,9 +67,7 @@ struct StorageBudget {
   }
 
   /// Returns the notices for the other nodes.
-  mutating func tick(_ status: RunStatus?, reactor: Int, at now: Instant) -> [NodeMessage] {
-    isAtVersion8 = status != nil
-    guard let status else { return [] }
+  mutating func tick(_ status: RunStatus, reactor: Int, at now: Instant) -> [NodeMessage] {
     let isBehind =
       status.unwrittenBytes > max(byteCount / 4, 1 << 20) || status.runCountMax > Self.runCountMax
     var notices: [NodeMessage] = []

@@ -12,10 +12,6 @@ struct ChangeRequest: Sendable {
   /// Whether the commit removes the stored state, unless it has a change.
   var deletes = false
   var deletedState: DeletedState?
-  /// False while the shard is in format 1.
-  var allowsDeltas = false
-  /// Whether a migration may take several log entries, as from cluster version 8 on.
-  var allowsStaging = false
   /// What the rest of the commit leaves of `commandBytesMax`.
   var changeBytesMax = Int.max
   var stateBytesMax = Int.max

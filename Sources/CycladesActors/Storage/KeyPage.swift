@@ -2,7 +2,7 @@
 struct KeyCursor: Codable, Sendable {
   var table: UInt64
   var hash: UInt32
-  /// The last key of a sorted page. Clients of Cyclades 0.4.0 drop it, and send only `table` back.
+  /// The last key of a sorted page.
   var after: String?
 }
 

@@ -57,7 +57,7 @@ struct StateTracker {
   mutating func advance<State: Codable>(
     to state: State, _ codec: StateCodec<State>, isUntouched: Bool, _ request: ChangeRequest
   ) throws -> StateChange? {
-    try codec.withBytes(of: state, referring: request.allowsDeltas ? .durable : .none) {
+    try codec.withBytes(of: state, referring: .durable) {
       bytes, collections in
       let isSame =
         isUntouched
@@ -74,7 +74,7 @@ struct StateTracker {
       }
       // A migration may rewrite everything, and no method could spread that over several calls.
       var whole = request
-      if request.allowsStaging, wasStored, committed.isStale {
+      if wasStored, committed.isStale {
         whole.changeBytesMax = request.stateBytesMax + min(request.collectionBytesMax, 1 << 40) * 2
       }
       do {

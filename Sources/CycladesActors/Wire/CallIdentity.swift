@@ -2,8 +2,7 @@ import CycladesState
 
 /// Identifies a call that may reach its leader through several nodes, each time with another `CallID`.
 ///
-/// It travels as an invocation that wraps the real one, which a leader of release 0.3.0 refuses as
-/// an unknown method.
+/// It travels as an invocation that wraps the real one.
 struct CallIdentity: Sendable {
   /// A client's own fields of a `CallRecord`.
   struct Client {
@@ -16,7 +15,7 @@ struct CallIdentity: Sendable {
   var client: Client?
 
   private static let method = "#identified (idempotency keys and clients need a later Cyclades)"
-  /// By their codes, from 1. Release 0.4.0 takes each for the first.
+  /// By their codes, from 1.
   private static let keptErrors: [KeptErrors] = [.all, .codable, .never]
   /// A shard has an entry for each slot up to the highest.
   static let slotsMax: UInt32 = 1 << 20

@@ -1,7 +1,7 @@
 import CycladesState
 
-/// What runtimes tell each other about a shard, beside calls. Both may be lost, but are never
-/// duplicated.
+/// What runtimes tell each other about a shard, beside calls. Calls and these messages may be lost, but
+/// are never duplicated.
 enum NodeMessage: Sendable {
   /// An encoded `CallResult`. It `isFinal` if it was committed.
   case answer(CallID, SmallBytes, isFinal: Bool)
@@ -14,21 +14,12 @@ enum NodeMessage: Sendable {
   /// A call that an actor's method awaits has fed a full mailbox.
   case callFed(ActorAddress, bottleneck: ActorAddress)
   /// Asks whether a call is in progress, which the node confirms as `pending`, or else redirects.
-  /// Sent only when no node runs release 0.3.0.
   case inquiry(CallID)
   case pending(CallID)
   /// Whether the sender has reached `storedBytesMax`.
   case memory(isFull: Bool)
-  /// Whether the sender raises a `StorageBudget.Alarm`. Sent only at cluster version 8.
+  /// Whether the sender raises a `StorageBudget.Alarm`.
   case alarm(UInt8, isRaised: Bool)
-
-  /// Release 0.3.0 ignores such a message, and the rest of its frame.
-  var endsFrame: Bool {
-    switch self {
-    case .feeds, .callFed, .memory: true
-    default: false
-    }
-  }
 
   func append(to output: inout Reply) {
     func begin(_ kind: UInt8, _ id: CallID, _ flag: Bool) {

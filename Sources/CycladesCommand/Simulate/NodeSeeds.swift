@@ -92,7 +92,10 @@ struct NodeSeeds {
         + "recovery \(tally.slowest / 1_000_000) ms; \(tally.detections)"
         + "\(Int(Double(count) / elapsed)) seeds/s, "
         + "\(Int(Double(tally.virtualTime) / 1e9 / elapsed)) times real time")
-    let missed = Coverage.allCases.filter { !$0.isReached && !isCache }
+    // Only the simulation of transactions writes the decisions of cluster version 5.
+    let missed = Coverage.allCases.filter {
+      !$0.isReached && !isCache && $0 != .upgradeWithOpenDecision
+    }
     if !missed.isEmpty {
       print("rare branches not reached: \(missed.map { "\($0)" }.joined(separator: ", "))")
     }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CycladesReplication
 import CycladesSimulator
 import CycladesStore
 import CycladesTools
@@ -9,6 +10,9 @@ import Synchronization
 struct TransactionSeeds {
   let seeds: Range<UInt64>
   let jobs: Int
+
+  /// So many seeds must upgrade a shard that has an open decision of cluster version 5.
+  private static let coveringSeeds = 200
 
   func run() throws {
     let tally = Mutex((failedCount: 0, executedCount: 0))
@@ -26,6 +30,10 @@ struct TransactionSeeds {
     let (failedCount, executedCount) = tally.withLock { $0 }
     print("\(seeds.count) seeds, \(failedCount) failed; \(executedCount) transactions executed")
     if failedCount > 0 { throw ExitCode.failure }
+    if seeds.count >= Self.coveringSeeds, !Coverage.upgradeWithOpenDecision.isReached {
+      print("rare branches not reached: \(Coverage.upgradeWithOpenDecision)")
+      throw ExitCode.failure
+    }
   }
 
   func findBugs() throws {

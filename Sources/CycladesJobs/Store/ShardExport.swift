@@ -18,17 +18,12 @@ package struct ShardExport {
   /// Returns the output of FUNCTION DUMP, or nil if there are no function libraries.
   package func functions(on executor: ReactorExecutor) async throws -> [UInt8]? {
     var dialogue = try await ServerDialogue.begin(with: address, on: executor, timeout: .seconds(5))
-    do {
-      guard
-        case .array(let libraries) = try await dialogue.ask(
-          ["FUNCTION", "LIST"], within: .seconds(30)),
-        !libraries.isEmpty
-      else { return nil }
-      return try await dialogue.ask(["FUNCTION", "DUMP"], within: .seconds(30)).bytes
-    } catch let error as StoreServerError where error.description.hasPrefix("ERR unknown command") {
-      // A build before the first release, which has no functions.
-      return nil
-    }
+    guard
+      case .array(let libraries) = try await dialogue.ask(
+        ["FUNCTION", "LIST"], within: .seconds(30)),
+      !libraries.isEmpty
+    else { return nil }
+    return try await dialogue.ask(["FUNCTION", "DUMP"], within: .seconds(30)).bytes
   }
 
   /// Copies every hash slot once, and passes the parts of the copies to `handle`.

@@ -11,8 +11,6 @@ internal import CycladesStore
 /// client has changed its keys since. Using the highest number ends the session and fences the job.
 ///
 /// After a split, a batch is a transaction across shards, decided where the session's first slot is.
-/// Below cluster version 5 it is refused instead. Each successor has a copy of the session, and
-/// executes the number for its own keys.
 ///
 ///   1         heartbeat; a shard evicts its least recently used sessions
 ///   2, 3      the driver sets the job marker

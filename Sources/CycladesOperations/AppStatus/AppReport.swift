@@ -79,7 +79,7 @@ extension ClusterSurvey {
     report.setLags(samples.values.compactMap(\.lagBytes))
     for (node, sample) in samples { report.setBrokenLinks(of: node, sample.relayedPeers ?? []) }
     report.uptimeSeconds = samples[report.node]?.figures.uptimeSeconds ?? 0
-    self.init(report, replicas: samples.mapValues(\.replicas), older: view.older)
+    self.init(report, replicas: samples.mapValues(\.replicas))
   }
 }
 

@@ -44,8 +44,6 @@ struct LocalView: Sendable {
   private(set) var report: StatusReport
   let isMember: Bool
   let isMapConfirmed: Bool
-  /// The nodes whose release sends no samples.
-  let older: Set<UInt32>
   /// By node, the app version of its release.
   let declaredVersions: [UInt32: Int]
   /// Milliseconds since 1970.
@@ -96,7 +94,6 @@ struct LocalView: Sendable {
     hasMap = map != nil
     isMember = host.isMember(of: map)
     isMapConfirmed = map?.isConfirmed ?? true
-    older = Set(nodes.map(\.id).filter { host.runsOlderRelease(NodeID($0)) })
     declaredVersions = nodes.reduce(into: [:]) {
       $0[$1.id] = host.declaredAppVersion(of: NodeID($1.id))
     }
@@ -118,7 +115,7 @@ struct LocalView: Sendable {
 
   /// The other nodes that can answer a survey.
   var respondents: [UInt32] {
-    report.nodes.filter { $0.isConnected && $0.id != report.node && !older.contains($0.id) }.map(
+    report.nodes.filter { $0.isConnected && $0.id != report.node }.map(
       \.id)
   }
 

@@ -188,8 +188,7 @@ private final class Stretch {
     where refusals >= Self.refusalsMax && archiver.restorableAt.withLock({ $0 }) == nil:
       throw ReplicationError(
         .incompatibleVersion,
-        "a node may run Cyclades 0.4.0 or earlier, or the app has no actors. Start all nodes with this release"
-      )
+        "the app has no actors, and only actors can be archived. Take backups instead")
     case .stopped: throw ReplicationError(.notDone, "its node or client has stopped")
     case .resharded:
       throw ReplicationError(

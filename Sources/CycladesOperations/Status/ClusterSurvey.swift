@@ -2,7 +2,6 @@
 package struct ClusterSurvey {
   let report: StatusReport
   private let replicas: [UInt32: [ReplicaSample]]
-  private let older: Set<UInt32>
   /// The view of each group's newest leader, or of its most advanced replica.
   private(set) var best: [UInt32: (node: UInt32, view: ReplicaSample)] = [:]
 
@@ -15,11 +14,9 @@ package struct ClusterSurvey {
   /// - Parameters:
   ///   - report: With the lags that all leaders report.
   ///   - replicas: By node, for those that have answered.
-  ///   - older: The nodes whose release sends no samples.
-  package init(_ report: StatusReport, replicas: [UInt32: [ReplicaSample]], older: Set<UInt32>) {
+  package init(_ report: StatusReport, replicas: [UInt32: [ReplicaSample]]) {
     self.report = report
     self.replicas = replicas
-    self.older = older
     for (node, views) in replicas {
       for view in views {
         let known = best[view.group]?.view
@@ -33,7 +30,7 @@ package struct ClusterSurvey {
   /// `up`, `draining`, `silent` (connected, but did not answer in time) or `down`.
   package func state(of node: StatusReport.Node) -> String {
     guard node.isConnected else { return "down" }
-    guard replicas[node.id] != nil || older.contains(node.id) else { return "silent" }
+    guard replicas[node.id] != nil else { return "silent" }
     return node.isDraining ? "draining" : "up"
   }
 
@@ -111,16 +108,14 @@ package struct ClusterSurvey {
   package func isVoting(onMap: Bool) -> Bool {
     let own = report.node
     let map = report.mapGroup
-    func isMember(of group: UInt32, presumed: UInt32?) -> Bool {
-      guard let view = best[group]?.view,
-        view.ledRound != nil || presumed.map(older.contains) == true
-      else { return false }
+    func isMember(of group: UInt32) -> Bool {
+      guard let view = best[group]?.view, view.ledRound != nil else { return false }
       return view.members.contains(own) && !view.learners.contains(own)
     }
     let ownMap = replicas[own]?.first { $0.group == map }
     // An outdated map has an outdated plan.
     let isCurrent =
-      isMember(of: map, presumed: report.mapLeader)
+      isMember(of: map)
       && ownMap?.applied ?? -1 >= best[map]?.view.commit ?? 0
     guard isCurrent || !onMap, !isBehind(own) else { return false }
     func hasNoQuorum(_ shard: StatusReport.Shard) -> Bool {
@@ -128,7 +123,7 @@ package struct ClusterSurvey {
         && spareVotes(shard) < 0
     }
     return (report.shards + (report.spares ?? [])).allSatisfy {
-      $0.planned?.contains(own) == false || isMember(of: $0.id, presumed: $0.leader)
+      $0.planned?.contains(own) == false || isMember(of: $0.id)
         || hasNoQuorum($0)
     }
   }

@@ -19,7 +19,7 @@ extension ClientGateway {
             .notDone, "the client's clock is far behind the node's (not done); correct the clocks")
         }
         try coder.check(ofClient: request.bytes.rawSpan)
-        return .success(try await sink.call(.command, request.bytes, group: group, .extended))
+        return .success(try await sink.call(.command, request.bytes, group: group))
       } catch {
         // Their node is starting or stopping, and this makes the client try the next one.
         if request.bytes.first == NodeService.actors.rawValue, State.self is any BuiltInState.Type {

@@ -53,19 +53,15 @@ package struct AppSettings: Sendable {
   let needsVersionEntry = NodeFlag()
   let isEncoding = NodeFlag()
   let holdsVersion = NodeFlag()
-  let requiresClusterVersion = NodeFlag()
-  let requiresRunsVersion = NodeFlag()
+  let requiresLatestVersion = NodeFlag()
   let hasData = NodeFlag()
   let isReplacement = NodeFlag()
   let epochs = Lock(NodeEpochs())
 
-  /// The cluster version of the app formats of Cyclades 0.4.0. The apps of earlier ones announce 1.
+  /// The floor of an app's cluster version.
   static let clusterVersion: UInt32 = 7
-  /// The one that adds sorted runs. Only an app that can have runs requires it.
+  /// That of an app whose machines can have sorted runs.
   static let runsVersion: UInt32 = 8
-
-  /// `ReplicaHost.allRunCurrentRelease`, for any thread.
-  package var allRunCurrentRelease: Bool { requiresClusterVersion.isSet }
 
   /// Keeps the app version of the whole cluster from rising, or ends that. Any thread may call it.
   package func holdVersion(_ isHeld: Bool) { holdsVersion.set(isHeld, by: HostShare(count: 1)) }

@@ -29,8 +29,6 @@ package enum HostBug: String, CaseIterable, Sendable {
   /// A read of `Sharded` gets the state that an earlier one has asked for.
   case readJoinsBatch
 
-  /// A peer that is connected but silent counts as one without idempotency keys.
-  case silentPeerIsOld
   /// A founder with an empty data folder does not ask whether its cluster exists.
   case foundsWithoutAsking
   /// Every merge of runs drops tombstones.
@@ -46,6 +44,6 @@ package enum HostBug: String, CaseIterable, Sendable {
   ]
   package static let ofCaches = [evictsForSilentNode]
   package static let ofMemberChanges = [addReturnsEarly, timeoutIsNotDone, removalReturnsEarly]
-  package static let ofApps = [silentPeerIsOld, foundsWithoutAsking]
+  package static let ofApps = [foundsWithoutAsking]
   package static let ofSharded = [forgetsNodeEarly, staleLocalRead, readJoinsBatch]
 }

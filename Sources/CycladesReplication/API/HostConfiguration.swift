@@ -126,6 +126,8 @@ public struct HostConfiguration: Sendable {
 
   /// The highest cluster version that the machines support; see `PeerVersions`.
   package var supportedVersion = AppSettings.runsVersion
+  /// The lowest one that they serve; see `VersionFloor`. That of an app follows from its machines.
+  package var versionFloor: UInt32 = 1
   /// The `supportedVersion` of release 0.5.0. Peers with a lower one are refused.
   package var oldestPeerVersion: UInt32 = 8
   /// Set if the machines' results depend on the architecture. Peers and folders of another one are

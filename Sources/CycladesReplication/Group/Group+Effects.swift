@@ -85,6 +85,7 @@ extension Group {
   }
 
   private func changed(_ role: Role) {
+    hasProposedSwitch = false
     if role != .leader {
       // The forwarders will resend these to the next leader.
       for body in incoming.bodies {

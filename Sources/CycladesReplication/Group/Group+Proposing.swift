@@ -38,6 +38,10 @@ extension Group {
   }
 
   private func propose() {
+    if isBelowFloor, leads {
+      proposeSwitch()
+      guard hasProposedSwitch else { return }
+    }
     while !incoming.isEmpty && core.canPropose {
       let extra = bounded?.stateBytesMax ?? 0
       guard let payload = incoming.nextPayload(time: time, extra: extra) else { return }
@@ -52,6 +56,18 @@ extension Group {
       // No entry in flight would advance log time, so an empty one has to.
       proposeEmpty()
     }
+  }
+
+  /// Proposes the command that raises the machine to a version that is served, once that is possible.
+  func proposeSwitch() {
+    guard !hasProposedSwitch, core.canPropose, let machine = machine as? any VersionedMachine,
+      let version = host.switchTarget(of: self),
+      let payload = incoming.payload(
+        ofOwn: machine.switchCommand(to: version), session: max(1, reactor.random()), time: time)
+    else { return }
+    hasProposedSwitch = true
+    _ = core.propose(payload, into: &effects.value)
+    runEffects()
   }
 
   private func proposeEmpty(extra: UInt64 = 0) {

@@ -123,6 +123,8 @@ extension Group {
     defer { queries.spares.recycle(&confirmed) }
     // The state may have become suspect since the core confirmed them.
     guard leads || !isStateSuspect else { return redirect(confirmed) }
+    // Their forwarders retry, and the switch takes one round.
+    if isBelowFloor { return redirect(confirmed) }
     let (time, deadline) = (time, machine.nextDeadline)
     guard leads, let deadline, deadline <= time, logTime < time, !isHeld else {
       return complete(confirmed, at: latest(time, deadline))

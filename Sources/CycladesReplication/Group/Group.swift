@@ -53,7 +53,13 @@ final class Group {
   private(set) var app: (any AppMachine)?
   private(set) var runMachine: (any RunMachine)?
 
+  /// Whether the machine has a cluster version that is only replayed; see `VersionFloor`.
+  private(set) var isBelowFloor = false
+  /// Whether this node has proposed the switch from that version since its election.
+  var hasProposedSwitch = false
+
   private var sessions = SessionTable()
+  var hasAppliedRequests: Bool { sessions.count > 0 }
   /// The hash chain over all replies so far.
   private var chain: UInt64
   /// The last slot that the machine has applied. `core.applied` is ahead while effects are queued.
@@ -153,6 +159,12 @@ final class Group {
     audited = machine as? any IntermittentlyAuditedMachine
     app = history == nil ? nil : machine as? any AppMachine
     runMachine = app as? any RunMachine
+    checkFloor()
+  }
+
+  private func checkFloor() {
+    isBelowFloor =
+      (machine as? any VersionedMachine)?.versionNumber ?? .max < host.lowestVersion
   }
 
   /// Whether this node leads the group. Inlined, it made some callers copy the core.
@@ -216,6 +228,7 @@ final class Group {
     step(.tick(now: now))
     fetcher.tick(commit: withCore { $0.commit }, now: now)
     if rebuild != nil, !isUnloaded { continueRebuild(now: now) }
+    if isBelowFloor, leads, !isUnloaded { proposeSwitch() }
     if leads, !drainExpired(), !hasWork, !expireIfDue(), !staysAwake {
       step(.idle(present: present))
     }
@@ -226,9 +239,9 @@ final class Group {
     core.discountStall(of: node, lasting: duration, at: reactor.now.nanoseconds)
   }
 
-  /// Whether requests or queries are pending.
+  /// Whether requests, queries or the switch to the floor are pending.
   var hasWork: Bool {
-    !incoming.isEmpty || !queries.isEmpty
+    !incoming.isEmpty || !queries.isEmpty || isBelowFloor && leads
   }
 
   /// The replica's current state outside the machine, for a snapshot.
@@ -307,6 +320,7 @@ extension Group {
       }
     }
     announcing?.isAnnouncing = true
+    if isBelowFloor { checkFloor() }
     if let failure = halting?.failure { return host.halt(failure) }
     host.noteDecision(isLeading: leads)
     noteState(after: entry.slot)

@@ -20,6 +20,10 @@ protocol GroupHost: AnyObject {
   /// Whether the log is idle and the current message is the last to append in this loop iteration.
   var isLastAppend: Bool { get }
   var retired: RetiredMachines { get }
+  /// The lowest cluster version that this node serves.
+  var lowestVersion: UInt32 { get }
+  /// The version to which a leader switches its group from below that; `nil` while it must wait.
+  func switchTarget(of replica: Group) -> UInt32?
   /// The nodes that are connected now.
   var connected: [NodeID] { get }
   func send(_ frame: Bytes, to peer: NodeID)

@@ -77,5 +77,19 @@ struct ProposalQueue {
       .init(unsealed: frame, count: count, time: time, extra: extra, cluster: cluster))
   }
 
+  /// Makes an entry of one command of the leader, in a session of its own; `nil` when memory is short.
+  func payload(ofOwn command: [UInt8], session: UInt64, time: UInt64) -> EntryPayload? {
+    var items = Reply()
+    items.append(sized: command.rawSpan)
+    let size = RequestHeader.byteCount + items.byteCount
+    let end = WireHeader.byteCount + size
+    guard let frame = try? host.arena.allocate(end).slice(0..<end) else { return nil }
+    frame.write(items.bytes.rawSpan, at: end - items.byteCount)
+    frame.stamp(
+      RequestHeader(
+        size: size, count: 1, session: session, sequence: 1, floor: 1, origin: host.node.rawValue))
+    return payloads.make(.init(unsealed: frame, count: 1, time: time, cluster: cluster))
+  }
+
   private func isLarge(_ body: ByteSlice) -> Bool { body.byteCount >= Self.joinedBytesMax }
 }

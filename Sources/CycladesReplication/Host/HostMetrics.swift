@@ -87,11 +87,6 @@ extension ReplicaHost {
 
   /// The app version that a node's release declares; `nil` if it is not connected.
   package func declaredAppVersion(of node: NodeID) -> Int? { appAnnouncement(of: node)?.version }
-
-  /// Whether a peer is known to run its app on Cyclades 0.3.0 or earlier.
-  package func runsOlderRelease(_ peer: NodeID) -> Bool {
-    compatibility(of: peer)?.supportedVersion ?? .max < AppSettings.clusterVersion
-  }
 }
 
 extension MetricSet {

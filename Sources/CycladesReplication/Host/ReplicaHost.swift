@@ -40,6 +40,7 @@ public final class ReplicaHost {
   var snapshots: Snapshots!
   /// Set if the groups hold an app's typed state.
   private(set) var app: HostedApp?
+  private(set) var versionFloor: VersionFloor!
   private let newMachine: (UInt32) -> any StateMachine
   /// Those of the configuration, then the added ones.
   var groupConfigurations: [GroupConfiguration]
@@ -164,6 +165,8 @@ public final class ReplicaHost {
         settings, groups: recovered.groups, snapshots: loaded.map { $0?.stored.slot ?? 0 },
         host: self)
     }
+    versionFloor = VersionFloor(
+      self, groups: recovered.groups, hasSnapshots: loaded.contains { $0 != nil })
     for (index, group) in groups.enumerated() {
       let found = recovered.groups[index]
       if found.isStateLost {
@@ -580,6 +583,7 @@ extension ReplicaHost: GroupHost {
   func leaderChanged(_ group: Int) {
     if let replica = replicas[group] { app?.leaderChanged(of: replica) }
     if let leader = replicas[group]?.core.leader {
+      versionFloor.leaderFound()
       counters.note(leader: leader, of: group)
       leaderHints[group] = nil
       forwarders[group].leaderFound()

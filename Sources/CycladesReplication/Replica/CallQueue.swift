@@ -15,18 +15,14 @@ import CycladesTransport
   private let mailbox: Mailbox
   private let executor: ReactorExecutor
   private let pending: Confined<PendingCalls>
-  private let app: AppSettings?
 
   /// Call it on the reactor's thread.
   package init(_ pending: PendingCalls) {
     mailbox = pending.host.reactor.mailbox
     executor = pending.host.reactor.executor
-    app = pending.host.configuration.app
     self.pending = Confined(pending)
     pending.host.reactor.addTurnObserver(pending)
   }
-
-  @usableFromInline package var allRunCurrentRelease: Bool { app?.allRunCurrentRelease ?? false }
 
   /// Submits a command or query, and returns the machine's reply.
   @inline(__always) package nonisolated(nonsending) func perform(

@@ -61,7 +61,6 @@ package final class ClientLink: CallSink {
   package var isConnected: Bool { readiness.withLock { $0 } }
   /// Whether the last node that it has reached has another number of groups, as after a restore.
   package var isOutdated: Bool { outdated.withLock { $0 } }
-  package var allRunCurrentRelease: Bool { false }
 
   package func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
     let (isWrite, bytes) = (call.kind == .command, [UInt8](copying: bytes))

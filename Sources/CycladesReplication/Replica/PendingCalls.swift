@@ -57,9 +57,6 @@ package final class PendingCalls: TurnObserver {
     switch call.kind {
     case .command:
       if case .batch(let batch) = call.attachment { return submit(batch.commands, context) }
-      if case .extended = call.attachment, let refusal = host.refusalOfExtendedCommands {
-        return table.value.complete(context, .failure(refusal))
-      }
       host.write(call.group, context, bytes)
     case .leaderRead: host.read(call.group, context, bytes)
     case .localRead, .staleRead:

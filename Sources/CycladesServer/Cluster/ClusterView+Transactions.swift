@@ -8,9 +8,7 @@ extension ClusterView: TransactionHost {
   var time: UInt64 { host.time }
   var now: Instant { reactor.now }
 
-  func isReachable(_ shard: Int) -> Bool {
-    hasTransactions && host.leader(of: UInt32(shard)) != nil
-  }
+  func isReachable(_ shard: Int) -> Bool { host.leader(of: UInt32(shard)) != nil }
 
   func submit(
     _ step: [UInt8], to shard: Int, isWrite: Bool, late: (([UInt8]) -> Void)?,

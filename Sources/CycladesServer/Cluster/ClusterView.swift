@@ -41,19 +41,12 @@ final class ClusterView {
   private(set) var isUnsharded: Bool
   /// Called after the slot table has changed, with the slots that have just moved.
   var onSlotsChanged: (([SlotTable.Split]) -> Void)?
-  /// Whether the cluster is known to have version 5.
-  private(set) var hasTransactions = false
-  /// The same for version 6.
-  private(set) var hasInteractiveTransactions = false
-  /// The highest version that the cluster is known to have.
-  private(set) var version = ClusterVersion.v1
-  /// Whether the plain port treats all shards as one server. That holds from the start, unless the
-  /// cluster turns out to be older: commands across shards wait for the version.
-  private(set) var isOneKeyspace = false
   private(set) lazy var coordinator = TransactionCoordinator(
     self, id: reactor.random(), timeout: configuration.timeout, plantedBug: configuration.plantedBug
   )
   private(set) lazy var upgrades = ShardUpgrades(self)
+  /// The highest version that the cluster is known to have.
+  var version: ClusterVersion { upgrades.version }
   /// The highest epoch of the map that this reactor has heard of, and that from which `table` comes.
   var latestEpoch: UInt64 = 0
   private var tableEpoch: UInt64?
@@ -196,23 +189,6 @@ final class ClusterView {
   /// This reactor's copy of the cluster map; `nil` until it has received one.
   var map: ClusterMap? { rebalancer?.map }
 
-  /// Whether all replicas of a shard know the entries of a cluster version. Until this node has a
-  /// map, its replica tells.
-  func hasReached(_ gate: VersionGate, in destination: Destination) -> Bool {
-    hasTransactions && VersionGate.transactions.version.has(gate)
-      || map?.version ?? host.shard(destination.group ?? 0)?.clusterVersion ?? .v1
-        >= gate.version
-  }
-
-  /// Records the cluster version, and whether transactions may already be in force elsewhere.
-  func note(_ version: ClusterVersion, mayHaveTransactions: Bool) {
-    hasTransactions = hasTransactions || version.has(.transactions)
-    if version.has(.interactiveTransactions) { hasInteractiveTransactions = true }
-    self.version = max(self.version, version)
-    isOneKeyspace = hasTransactions || mayHaveTransactions
-    table.shardsAdaptCursors = isOneKeyspace
-  }
-
   /// Adds patterns of `--keep-together` that a shard has committed.
   func keep(_ patterns: [[UInt8]]) {
     for pattern in patterns where !table.keptPatterns.contains(pattern) {
@@ -312,7 +288,7 @@ final class ClusterView {
   private func adopt(_ new: SlotTable) {
     let old = table
     table = new
-    (table.keptPatterns, table.shardsAdaptCursors) = (old.keptPatterns, isOneKeyspace)
+    table.keptPatterns = old.keptPatterns
     isUnsharded = table.isUnsharded
     if table != old { onSlotsChanged?(table.moves(since: old)) }
   }

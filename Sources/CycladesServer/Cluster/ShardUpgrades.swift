@@ -5,8 +5,9 @@ import CycladesTransport
 /// Switches a shard to the cluster map's version ahead of this reactor's commands.
 ///
 /// A shard that had no leader when the version rose has missed the switch, and would apply the commands
-/// that wait for its next leader by the old rules. A reactor's writes to a shard are applied in order, so
-/// they follow an upgrade entry until the shard is known to have the version.
+/// that wait for its next leader by the old rules. So would one below the floor whose leader runs release
+/// 0.5.0. A reactor's writes to a shard are applied in order, so they follow an upgrade entry until the
+/// shard is known to have the version.
 final class ShardUpgrades {
   private struct Shard {
     /// The version that it has at least.
@@ -17,12 +18,15 @@ final class ShardUpgrades {
   }
 
   private unowned let cluster: ClusterView
-  /// The highest version seen in the map.
-  private var version = ClusterVersion.v1
+  /// The floor, or the highest version seen in the map.
+  private(set) var version: ClusterVersion
   /// By group; grows on demand.
   private var shards: [Shard] = []
 
-  init(_ cluster: ClusterView) { self.cluster = cluster }
+  init(_ cluster: ClusterView) {
+    self.cluster = cluster
+    version = cluster.configuration.versionFloor
+  }
 
   /// Records a version that the cluster map has committed.
   func raise(to version: ClusterVersion) { self.version = max(self.version, version) }

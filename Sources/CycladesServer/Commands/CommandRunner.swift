@@ -52,14 +52,6 @@ final class CommandRunner: ServerCommandRunner {
     _ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
     for client: ClientConnection
   ) -> Bool {
-    // Clients choose their features by the version, which a new cluster is about to raise.
-    let admission = client.node.admission
-    if admission.isRestricted, admission.isHolding(for: VersionUpgrader.holdID),
-      command.name == "info" || command.name == "hello"
-    {
-      client.pauseReading(.admission(admission))
-      return false
-    }
     if command.name == "client", client.node.tracking.pausesForEarlierWrites(client, arguments) {
       return false
     }

@@ -35,10 +35,6 @@ struct MapChanges {
       return reply.appendError("ERR '\(words[0])' is an internal change that only nodes submit")
     }
     var change = words.joined(separator: " ")
-    if words[0] == "auto", !map.version.has(.automaticShards) {
-      return reply.appendError(
-        "ERR automatic shards need cluster version 5; finish the upgrade of all nodes")
-    }
     if change == "auto on" {
       change += " \(cluster.mapGroup)"
     } else if words[0] == "auto", change != "auto off" {

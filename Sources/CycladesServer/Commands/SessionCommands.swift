@@ -66,7 +66,7 @@ struct Sessions {
     let inner = arguments.dropFirst(Self.commandStart)
     let version = client.session.version
     let session = arguments.integer(Self.numbersStart) ?? 0
-    let anchor = node.cluster.isOneKeyspace ? SessionID.anchor(of: session) : nil
+    let anchor = SessionID.anchor(of: session)
     if inner.equals(0, "EXEC") { return runTransactionOnce(inner, numbers, anchor) }
     guard let command = sessionCommand(inner) else { return true }
     guard let destination = destination(of: command, inner, anchor) else { return true }
@@ -101,8 +101,7 @@ struct Sessions {
       guard let own = self.destination(of: command, request, anchor) else { return true }
       guard
         destination == nil || destination == own || anchor != nil
-          || node.cluster.isOneKeyspace
-            && (client.port == .plain || !node.cluster.table.keptPatterns.isEmpty)
+          || client.port == .plain || !node.cluster.table.keptPatterns.isEmpty
       else {
         client.respond { Refusals.crossShard(&$0) }
         return true

@@ -5,8 +5,8 @@ import CycladesTransport
 /// Decides which commands of a reactor's clients are refused or held back before they start.
 ///
 /// Commands are refused while memory or disk space is short. They are held back during CLIENT
-/// PAUSE, and by the short write holds of backups and of a new cluster. Keys expire meanwhile.
-final class Admission: WriteGate {
+/// PAUSE, and by the short write holds of backups and of `--keep-together`. Keys expire meanwhile.
+final class Admission {
   /// What the cluster can run out of.
   enum Resource {
     case memory, disk
@@ -96,8 +96,6 @@ final class Admission: WriteGate {
     guard holds[owner] == nil else { return }
     holds[owner] = reactor.schedule(after: duration) { [weak self] in self?.endHold(for: owner) }
   }
-
-  func isHolding(for owner: UInt64) -> Bool { holds[owner] != nil }
 
   /// Ends a write hold; false if it had already timed out.
   @discardableResult

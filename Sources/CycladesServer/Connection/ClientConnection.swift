@@ -60,7 +60,7 @@ final class ClientConnection {
     _read { yield guardedOrder.value }
     _modify { yield &guardedOrder.value }
   }
-  private let wantsStrictOrder: Bool
+  let hasStrictOrder: Bool
   /// Whether another request follows the current one in the input.
   private(set) var isPipelining = false
   /// Whether its last pipeline had keys of several shards, as the next one then probably has.
@@ -115,7 +115,7 @@ final class ClientConnection {
     lastRequestAt = connectedAt
     window = ReplyWindow(clients.windowLimits)
     let configuration = clients.cluster.configuration
-    wantsStrictOrder =
+    hasStrictOrder =
       port == .plain && configuration.pipelineOrder == .connection
       && configuration.plantedBug != .unorderedPipeline
     // The first reply to a client that has exited causes a reset. The rest of its pipeline must run.
@@ -129,7 +129,6 @@ final class ClientConnection {
   var database: Int { queuedDatabase ?? session.database }
 
   /// Whether its commands keep their order across shards.
-  var hasStrictOrder: Bool { wantsStrictOrder && clients.cluster.isOneKeyspace }
 
   /// Whether the connection has not been reported closed.
   var isRegistered: Bool { clients[connection] === self }
@@ -161,7 +160,7 @@ final class ClientConnection {
     var requestCount = 0
     defer {
       traffic.totals.requests += requestCount
-      if requestCount > 1, wantsStrictOrder { traffic.pipelinedCount += requestCount }
+      if requestCount > 1, hasStrictOrder { traffic.pipelinedCount += requestCount }
       traffic.totals.receivedBytes += consumed
       caughtUpBytes = max(0, caughtUpBytes - consumed)
     }

@@ -1,8 +1,7 @@
 import CycladesReplication
 import CycladesStore
 
-/// Collects the partial replies of a command that spans shards, on the cluster port or below cluster
-/// version 5.
+/// Collects the partial replies of a command that spans shards on the cluster port.
 ///
 /// Each part is linearizable, but the command as a whole is not atomic.
 final class Gather {

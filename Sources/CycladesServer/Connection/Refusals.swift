@@ -89,14 +89,14 @@ enum Refusals {
 
   static func everyShard(_ command: Command, _ reply: inout Reply) {
     reply.appendError(
-      "ERR '\(command.name)' needs all shards, so a transaction can include it only on the plain "
-        + "port, and after the upgrade of all nodes")
+      "ERR '\(command.name)' needs all shards, so a transaction can include it only on the plain port"
+    )
   }
 
   static func crossShard(_ reply: inout Reply) {
     reply.appendError(
       "CROSSSLOT Keys in request are in different shards; give them the same {tag}, or "
-        + "finish the upgrade of all nodes")
+        + "connect to the plain port")
   }
 
   static let withoutScripts = "ERR this node was built without the Scripts trait"

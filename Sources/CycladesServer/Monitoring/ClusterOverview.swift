@@ -63,20 +63,15 @@ package struct ClusterOverview: Encodable, Sendable {
   private(set) var slowCommands: [SlowCommand]?
   private(set) var clients: [Client]?
 
-  /// - Parameter samples: by node; empty for one that runs an older release.
+  /// - Parameter samples: by node.
   init(_ report: StatusReport, _ samples: [UInt32: [ReactorSample]]) {
     var report = report
     report.setLags(samples.values.joined().map(\.lagBytes))
     for (node, parts) in samples { report.setBrokenLinks(of: node, parts.flatMap(\.relayedPeers)) }
     (cluster, node) = (report.cluster, report.node)
     (version, clusterVersion) = (report.version, report.clusterVersion)
-    let older = report.nodes.filter {
-      samples[$0.id]?.isEmpty
-        ?? ($0.supportedVersion ?? .max < VersionGate.clusterQueries.version.rawValue)
-    }
     let survey = ClusterSurvey(
-      report, replicas: samples.filter { !$1.isEmpty }.mapValues { $0.flatMap(\.replicas) },
-      older: Set(older.map(\.id)))
+      report, replicas: samples.filter { !$1.isEmpty }.mapValues { $0.flatMap(\.replicas) })
     nodes = report.nodes.map { node in
       Node(
         id: node.id, address: node.plainAddress ?? node.peerAddress, zone: node.zone ?? "",

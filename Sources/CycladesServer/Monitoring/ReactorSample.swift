@@ -27,7 +27,7 @@ struct ReactorSample: Sendable {
 
   private(set) var records: [[UInt8]] = []
 
-  /// `nil` for the empty answer of an older release.
+  /// `nil` for an answer that is empty or malformed.
   init?(_ records: [[UInt8]]) {
     if records.isEmpty { return nil }
     self.records = records

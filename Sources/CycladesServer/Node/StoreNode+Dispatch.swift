@@ -75,11 +75,9 @@ extension StoreNode {
     if client.port == .cluster, command.name == "swapdb" {
       return client.reject { $0.appendError("ERR SWAPDB is not allowed in cluster mode") }
     }
-    if admission.isRestricted, admission.isHolding(for: VersionUpgrader.holdID) {
-      client.pauseReading(.admission(admission))
-      return false
-    }
-    guard let version = cluster.map?.version, version < command.clusterVersion else { return true }
+    guard cluster.version < command.clusterVersion, let version = cluster.map?.version,
+      version < command.clusterVersion
+    else { return true }
     return client.reject { Refusals.needsUpgrade(command, &$0) }
   }
 

@@ -85,8 +85,8 @@ final class StoreNode {
     peerBarrier = PeerBarrier(cluster, queries: queries)
     commands = CommandRunner(cluster, queries: queries, siblings: siblings)
     splitter = cluster.rebalancer == nil ? nil : ShardSplitter(cluster)
-    let upgrader = (siblings?.host ?? host as? ReplicaHost).map { [cluster, admission] in
-      VersionUpgrader(cluster, host: $0, gate: admission)
+    let upgrader = (siblings?.host ?? host as? ReplicaHost).map { [cluster] in
+      VersionUpgrader(cluster, host: $0)
     }
 
     settings = SharedSettings(cluster)
@@ -169,12 +169,8 @@ final class StoreNode {
   /// The host of this reactor's replicas; `nil` when a test supplies another.
   var replicaHost: ReplicaHost? { cluster.replicaHost }
 
-  /// The version of Redis that is reported to clients. After a restart the data folder knows the
-  /// cluster version before the map does.
-  var redisVersion: String {
-    let recorded = replicaHost.map { ClusterVersion(rawValue: $0.compatibility.requiredVersion) }
-    return max(cluster.map?.version ?? .v1, recorded ?? .v1).redisVersion
-  }
+  /// The version of Redis that is reported to clients.
+  var redisVersion: String { cluster.version.redisVersion }
 
   /// The addresses of the client ports, after `start`.
   var addresses: StoreServerAddresses { listeners.addresses }
@@ -354,7 +350,7 @@ final class StoreNode {
 
 extension Clients: IterationFeature {}
 extension Router: IterationFeature {}
-extension VersionUpgrader: IterationFeature {}
+extension VersionUpgrader: Feature {}
 
 extension ClusterView: Feature {
   var noticeKinds: [NoticeKind] { [.split, .shardLoad] }

@@ -59,7 +59,8 @@ extension StoreServerConfiguration {
     host.mayFound = mayFound
     host.foundingWait = foundingWait
     host.supportedVersion = supportedVersion.rawValue
-    host.oldestPeerVersion = ClusterVersion.v7.rawValue
+    host.versionFloor = versionFloor.rawValue
+    host.oldestPeerVersion = ClusterVersion.floor.rawValue
     host.architecture = architecture
     host.plantedBug = plantedHostBug
     // The extra megabyte is for a command's other arguments. Collection elements may have been

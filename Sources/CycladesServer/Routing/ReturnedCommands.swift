@@ -2,8 +2,8 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Redirects commands that a shard returned because a split has moved their keys away. From cluster
-/// version 5, shards defer commands instead, and the ``CommandSequencer`` takes them.
+/// Redirects commands that a shard returned because a split has moved their keys away. Shards defer
+/// most commands instead, and the ``CommandSequencer`` takes those.
 ///
 /// The client does not notice. A returned command waits, typically a few milliseconds, until the
 /// new owner is known, and is then resubmitted in its original order. A connection's later commands

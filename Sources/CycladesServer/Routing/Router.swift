@@ -79,8 +79,8 @@ final class Router {
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection,
     toAllShards: Bool
   ) -> Bool {
-    if toAllShards, cluster.isOneKeyspace, command.scope != .scan {
-      guard let destination = plainDestination(command, arguments, for: client) else { return true }
+    if toAllShards, command.scope != .scan {
+      let destination = plainDestination(command, arguments)
       if command.hasKeySpec { return submit(command, arguments, to: destination, for: client) }
       return submit(.write, to: .severalShards, for: client) {
         Databases.marking(
@@ -95,16 +95,10 @@ final class Router {
     switch route {
     case .shard(let shard):
       return submit(command, arguments, to: .shard(UInt32(shard)), for: client)
-    case .parts(let parts, let join):
-      let keyCount = parts.reduce(0) { $0 + $1.keys.count }
-      return scatter(
-        command, parts.map { (UInt32($0.shard), $0.keys) },
-        into: ReplyJoin(join, version, keyCount: keyCount, seed: 0), for: client
-      ) { PackedCommand.part(command, arguments, positions: parts[$0].positions, version) }
     case .everyShard(let join):
       return broadcast(command, arguments, join, for: client, toAllShards: toAllShards)
     case .packed(let shard, let query):
-      let spansShards = toAllShards && cluster.hasTransactions && !cluster.isUnsharded
+      let spansShards = toAllShards && !cluster.isUnsharded
       return submit(
         .unloggedRead, to: spansShards ? .severalShards : .shard(UInt32(shard)), for: client
       ) {
@@ -113,11 +107,8 @@ final class Router {
     case .nothing:
       client.respond { $0.appendScanEnd() }
       return true
-    case .crossSlot:
-      client.reject { Refusals.crossShard(&$0) }
-      return true
-    case .server:
-      preconditionFailure("a server command is not routed")
+    case .parts, .crossSlot, .server:
+      preconditionFailure("a server command, or one with keys, is not routed by its scope")
     }
   }
 
@@ -129,20 +120,16 @@ final class Router {
   {
     client.port == .cluster
       ? clusterDestination(command, arguments, for: client)
-      : plainDestination(command, arguments, for: client)
+      : plainDestination(command, arguments)
   }
 
-  private func plainDestination(
-    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
-  ) -> Destination? {
+  private func plainDestination(_ command: Command, _ arguments: borrowing Arguments) -> Destination
+  {
     if cluster.isUnsharded { return .shard(0) }
-    let shard =
-      command.hasKeySpec ? cluster.frozen.commonShard(command, arguments) : nil
-    if cluster.isOneKeyspace, shard == nil || command.hasPatterns(arguments) {
-      return .severalShards
-    }
-    if shard == nil { client.reject { Refusals.crossShard(&$0) } }
-    return shard.map { .shard(UInt32($0)) }
+    guard command.hasKeySpec, let shard = cluster.frozen.commonShard(command, arguments),
+      !command.hasPatterns(arguments)
+    else { return .severalShards }
+    return .shard(UInt32(shard))
   }
 
   /// Where this node may submit a cluster client's command; `nil` after CROSSSLOT or a
@@ -300,7 +287,7 @@ final class Router {
   /// The tag of a command that has just begun. A single shard has no locks, and needs none.
   @inline(__always)
   private func tag(for client: ClientConnection, in group: UInt32) -> ConnectionTag? {
-    guard !cluster.isUnsharded, cluster.hasTransactions else { return nil }
+    guard !cluster.isUnsharded else { return nil }
     return ConnectionTag(
       connection: tagBase &+ client.id, isFirst: client.order.pendingCount(in: group) == 1)
   }
@@ -312,7 +299,7 @@ final class Router {
   ) -> UInt64? {
     guard let isWrite = usesLog(kind, to: destination, for: client) else { return nil }
     let bytes = packed()
-    if bytes.count > entryBytesMax, kind != .unloggedRead, cluster.hasInteractiveTransactions,
+    if bytes.count > entryBytesMax, kind != .unloggedRead,
       let group = destination.group
     {
       return upload(bytes, to: group, for: client)
@@ -329,7 +316,7 @@ final class Router {
     let sequence = client.replies.expect(pending)
     client.began(pending)
     sequencer.append(
-      client.authored(bytes, for: .shard(group)),
+      client.authored(bytes),
       RequestID(sequence: sequence).context(of: client.connection), of: client, uploadTarget: group)
     return sequence
   }
@@ -340,7 +327,7 @@ final class Router {
   ) {
     client.began(pending)
     let context = id.context(of: client.connection)
-    let bytes = pending.isWrite ? client.authored(bytes, for: pending.destination) : bytes
+    let bytes = pending.isWrite ? client.authored(bytes) : bytes
     guard case .shard(let group) = pending.destination else {
       return sequencer.append(bytes, context, of: client)
     }

@@ -7,13 +7,11 @@ import CycladesTransport
 extension NodeCluster {
   private static let clientCount = 3
 
-  /// Starts them once the cluster has the version for that.
+  /// Starts them, unless the cluster writes a log of a version without transactions.
   func startTransactions() {
-    guard transactionClients.isEmpty else { return }
-    guard nodes.contains(where: { $0.store?.map?.version.has(.transactions) == true }) else {
-      return schedule(after: .milliseconds(20)) { [unowned self] in startTransactions() }
-    }
-    workload.usesUndeclaredKeys = swarm.firstVersion.has(.interactiveTransactions)
+    let version = writesOldLog ? swarm.firstVersion : .floor
+    workload.usesUndeclaredKeys = version.has(.interactiveTransactions)
+    guard transactionClients.isEmpty, version.has(.transactions) else { return }
     workload.checksHolds = shardCount > 1 && !mergesShards
     if options.isTracing { workload.trace = { [unowned self] in note($0) } }
     transactionClients = (0..<Self.clientCount).map { _ in

@@ -114,7 +114,7 @@ final class NodeCluster {
     admin = AdminClient(clientReactor)
     try clientReactor.begin()
     if options.isCache {
-      cache = SimulatedCache(seed: seed, nodeCount: nodeCount, version: swarm.firstVersion)
+      cache = SimulatedCache(seed: seed, nodeCount: nodeCount)
     }
     for index in 0..<options.nodes { add(index, version: swarm.firstVersion) }
     if nodeCount > options.nodes { simulatedOperator = SimulatedOperator(self) }
@@ -194,7 +194,8 @@ final class NodeCluster {
       configuration.spareShards = 0
       configuration.scaling = swarm.scaling
     }
-    configuration.supportedVersion = nodes[index].version
+    // Nothing evicts by the rules of an old log.
+    configuration.supportedVersion = max(nodes[index].version, cache == nil ? .v1 : .floor)
     configuration.maximumValueBytes = 1 << 20
     configuration.hostLimits = swarm.hostLimits
     cache?.configure(&configuration, ofNode: index)
@@ -321,12 +322,14 @@ final class NodeCluster {
     if let cache { return run(cache) }
     for client in clients { client.start() }
     startTransactions()
-    otherWorkloads = OtherWorkloads(self)
-    scheduleUpgrade()
+    scheduleUpgrade { [unowned self] in
+      startTransactions()
+      otherWorkloads = OtherWorkloads(self)
+      simulatedOperator?.start()
+    }
     if mergesShards { watchMerges() }
     if options.hasFaults { scheduleFault() }
     if options.splitsShards { scheduleSplit() }
-    simulatedOperator?.start()
     drive(until: start + options.duration)
     if failure == nil { heal() }
     if failure == nil { check() }
@@ -354,7 +357,6 @@ final class NodeCluster {
 
   private func heal() {
     endFaults()
-    startTransactions()
     note("all faults are healed")
     let healedAt = world.now
     simulatedOperator?.finish()

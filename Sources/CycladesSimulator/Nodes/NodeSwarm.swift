@@ -82,7 +82,10 @@ struct NodeSwarm {
     }
     if faults.isEmpty { faults = [.crash] }
     faultInterval = random.uniform(400...1_400)
-    firstVersion = hasFaults && random.chance(250) ? random.chance(750) ? .v5 : .v4 : .latest
+    let olderVersions: [ClusterVersion] = [.v4, .v5, .v6, .v6, .floor, .floor]
+    firstVersion =
+      hasFaults && random.chance(250)
+      ? olderVersions[random.index(below: olderVersions.count)] : .latest
     replacesDisks = hasFaults && random.chance(200)
     takesBackups = hasFaults && random.chance(400)
     splitsTwice = hasFaults && !hasTinyShards && random.chance(600)

@@ -22,14 +22,14 @@ final class SimulatedCache {
   /// The fullest node must stay so full.
   private static let percentMin = 90
 
-  init(seed: UInt64, nodeCount: Int, version: ClusterVersion) {
+  init(seed: UInt64, nodeCount: Int) {
     var random = SplitMix(seed: seed ^ 0x63_6163_6865)
     policy = MemoryPolicy.allCases[1 + random.index(below: MemoryPolicy.allCases.count - 1)]
     limits = Array(repeating: random.chance(300) ? 2 * Self.limit : Self.limit, count: nodeCount)
     limits[random.index(below: nodeCount)] = Self.limit
     held = Array(repeating: [], count: nodeCount)
     workload = CacheWorkload(
-      seed: ~seed, persistsKeys: policy.isVolatile && version.has(.conditionalEvictions))
+      seed: ~seed, persistsKeys: policy.isVolatile)
   }
 
   func configure(_ configuration: inout StoreServerConfiguration, ofNode index: Int) {

@@ -71,6 +71,16 @@ struct RandomPrograms {
     }
   }
 
+  /// A program for an old log. At version 5 it has no script, and no hash: a commit after the switch
+  /// would order its fields otherwise than the single shard, which runs it before.
+  mutating func next(for version: ClusterVersion) -> (packed: [[UInt8]], words: [[String]]) {
+    while true {
+      let program = next()
+      let isPlain = program.words.joined().allSatisfy { $0 != "EVAL" && !$0.hasPrefix("h") }
+      if isPlain || version.has(.interactiveTransactions) { return program }
+    }
+  }
+
   private mutating func commandOrScript() -> [String] {
     guard Script.isSupported, random.chance(400) else { return command() }
     let keys = (0..<random.index(below: 3)).map { _ in

@@ -11,7 +11,8 @@ internal import CycladesTransport
 /// must give the same replies and end with the same data.
 ///
 /// Every fourth seed has many coordinators on two hot keys, and checks that waiting costs neither
-/// attempts nor idle time. Another fourth coordinates as cluster version 6 does. Every eighth has
+/// attempts nor idle time. Another fourth begins with a log of cluster version 5 or 6, whose
+/// coordinators all die with their transactions open before the shards switch. Every eighth has
 /// batches of blind writes, which among themselves must never conflict. Every sixteenth has a ``CrowdCheck``,
 /// and most of another sixteenth have scripts with large arguments.
 package final class TransactionSimulation {
@@ -36,7 +37,6 @@ package final class TransactionSimulation {
 
     var time: UInt64 { world.time }
     var now: Instant { Instant(nanoseconds: world.microseconds * 1000) }
-    var hasInteractiveTransactions: Bool { true }
     var version: ClusterVersion { world.version }
     func isReachable(_ shard: Int) -> Bool { true }
     func refreshTable(keeping patterns: [[UInt8]]) {
@@ -83,7 +83,7 @@ package final class TransactionSimulation {
   }
 
   private let bug: TransactionBug?
-  private let version: ClusterVersion
+  private var version: ClusterVersion
   private let hasHotKeys: Bool
   private var hasLargeArguments = false
   /// Whether pipelines have MULTI blocks, and scripts on keys of several shards.
@@ -143,7 +143,7 @@ package final class TransactionSimulation {
 
   private init(seed: UInt64, bug: TransactionBug?) {
     (self.bug, random, programs) = (bug, SplitMix(seed: seed), RandomPrograms(seed: seed &* 31))
-    version = seed % 4 == 3 ? .v6 : .latest
+    version = seed % 4 != 3 ? .latest : seed % 8 == 3 ? .v5 : .v6
     hasHotKeys = seed % 4 == 0
     if seed % 16 == 9, Script.isSupported { crowd = CrowdCheck() }
     blindRate = seed % 8 != 5 ? 0 : seed % 32 == 5 ? 1000 : 700
@@ -156,7 +156,7 @@ package final class TransactionSimulation {
     if pausesAll { faultRate = 100 }
     checksBatches = faultRate == 0 && !hasAllKinds && seed % 3 != 0
     // Behind several long scripts, a batch gives up its locks so that its other keys are served.
-    hasCompounds = version.has(.compoundPipelines) && !checksBatches
+    hasCompounds = !checksBatches
     hasLargeArguments = seed % 16 == 1 && !checksBatches && Script.isSupported
   }
 
@@ -184,6 +184,10 @@ package final class TransactionSimulation {
       node.schedule(after: .milliseconds(random.index(below: 300))) { [unowned self] in
         node.coordinator.keepTogether([Array("?[12]".utf8)]) { [unowned self] _ in busyCount -= 1 }
       }
+    }
+    if version < .floor {
+      busyCount += 1
+      schedule(at: random.uniform(2_000...60_000)) { [unowned self] in stopAndUpgrade() }
     }
     while failure == nil,
       busyCount > 0 || shards.contains(where: { $0.replicas[0].openTransactionCount > 0 })
@@ -215,6 +219,24 @@ package final class TransactionSimulation {
     return (failure, executedCount)
   }
 
+  /// Kills the coordinators of an old log, and switches the shards as their next leaders would.
+  private func stopAndUpgrade() {
+    busyCount -= 1
+    version = .latest
+    let command = PackedCommand.upgrade(to: version)
+    _ = execute(command, on: model)
+    for number in shards.indices { _ = deliver(command, to: number, isWrite: true, of: nil) }
+    for node in nodes where node.request != nil && !node.isDead { replace(node) }
+  }
+
+  private func replace(_ node: Node) {
+    node.isDead = true
+    schedule(at: microseconds) { [unowned self] in
+      busyCount -= 1
+      work(on: makeNode())
+    }
+  }
+
   private func checkProgress() {
     let conflicts = nodes.reduce(0) { $0 + $1.coordinator.counters.conflicts }
     if conflicts > Self.conflictsMax * executedCount {
@@ -226,6 +248,7 @@ package final class TransactionSimulation {
   }
 
   private func nextRequest(of node: Node) -> Request {
+    if version < .floor { return Request(programs.next(for: version)) }
     if hasAllKinds, requestsLeft == 0, faultRate == 0 {
       return Request(
         programs.loop(count: Self.loopLength),
@@ -341,7 +364,6 @@ package final class TransactionSimulation {
     var pipeline = Pipeline()
     for packed in request.program.packed {
       pipeline.items.append(sized: packed.rawSpan)
-      // Cluster version 6 has scripts on one key.
       pipeline.note(node.coordinator.traits(of: packed.rawSpan) ?? .init(isRead: false))
     }
     node.coordinator.run(pipeline, isDeferred: request.kind != .batch, mayWait: true) { result, _ in
@@ -391,16 +413,18 @@ package final class TransactionSimulation {
     let fault = random.index(below: 1000) < faultRate ? random.index(below: 4) : nil
     let isLost = fault == 0
     let request = node.request
+    // No coordinator reads the reply to an old step, so its decision stays open.
+    let oldStep = version == .v5 && request != nil ? Version5Decision.step(for: step) : nil
     let arrival = max(node.arrivals[shard] ?? 0, microseconds + random.uniform(50...2000))
     node.arrivals[shard] = arrival
     schedule(at: arrival) { [unowned self] in
       let replica = shards[shard].replicas[1]
       let decisionCount = replica.decisionCount
-      let reply = isLost ? [] : deliver(step, to: shard, isWrite: isWrite, of: request)
+      let reply = isLost ? [] : deliver(oldStep ?? step, to: shard, isWrite: isWrite, of: request)
       announceGrants(of: shard)
       // A crowd has few decisions, and all its calls depend on their replies.
       let isUnanswered =
-        fault == 1
+        fault == 1 || oldStep != nil
         || request?.kind == .crowd && replica.decisionCount > decisionCount
           && random.index(below: 100) < faultRate
       node.schedule(after: .microseconds(random.index(below: 1000))) {
@@ -412,12 +436,7 @@ package final class TransactionSimulation {
       let end = microseconds + random.uniform(100_000...3_000_000)
       for one in pausesAll ? nodes.dropFirst() : [node] { one.pausedUntil = end }
     }
-    guard fault == 3, request != nil else { return }
-    node.isDead = true
-    schedule(at: microseconds) { [unowned self] in
-      busyCount -= 1
-      work(on: makeNode())
-    }
+    if fault == 3, request != nil { replace(node) }
   }
 
   private func announceGrants(of shard: Int) {

@@ -21,7 +21,7 @@ package final class TransactionWorkload: Workload {
   package private(set) var doneCount = 0
   /// Whether to check the hold of a backup, which stops all writes only while there are several shards.
   package var checksHolds = false
-  /// Whether the cluster has version 6, so that scripts need not declare their keys.
+  /// Whether scripts need not declare their keys. In a log of cluster version 5 they must.
   package var usesUndeclaredKeys = true
   /// Whether a disk has been full, so that writes may be refused.
   package var mayLackSpace = false

@@ -5,7 +5,7 @@ extension CommandCoder {
     _ command: State.Command, _ key: IdempotencyKey, group: UInt32 = 0, in sink: any CallSink
   ) async throws -> State.Output {
     let bytes = ExtendedCommand.keyed(key).encoded(before: try encode(command))
-    return try output(from: await sink.call(.command, bytes, group: group, .extended))
+    return try output(from: await sink.call(.command, bytes, group: group))
   }
 
   @inlinable @inline(__always) package nonisolated(nonsending) func propose(

@@ -222,7 +222,7 @@ package struct GroupEvents: Sendable {
 
   private func submit(_ command: HandlerCommand) async throws(ReplicationError) -> [UInt8] {
     try await sink.call(
-      .command, ExtendedCommand.handler(command).encoded(), group: group, .extended)
+      .command, ExtendedCommand.handler(command).encoded(), group: group)
   }
 
   package func removeHandler(_ name: String) async throws(ReplicationError) {

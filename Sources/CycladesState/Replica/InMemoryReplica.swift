@@ -83,7 +83,7 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend, 
       switch call.attachment {
       case .none where call.kind != .command:
         return call.caller.resume(.reply(try answer(bytes)))
-      case .none, .extended: return call.caller.resume(.reply(try apply(bytes)))
+      case .none: return call.caller.resume(.reply(try apply(bytes)))
       case .batch(let batch):
         batch.commands.forEach { position, _, command in
           batch.outcomes.complete(

@@ -9,8 +9,6 @@
     case none
     case batch(PendingBatch)
     case read(any StateRead)
-    /// Marks a command that would halt a replica of release 0.2.0.
-    case extended
   }
 
   @usableFromInline package let caller: ReplicaCaller
@@ -40,14 +38,10 @@
   func submit(_ call: ReplicaCall, _ bytes: RawSpan)
   /// Whether a client was closed. A replica reports its end in other ways.
   var isClosed: Bool { get }
-  /// Whether all nodes know the formats of this release. In a new cluster that is true on the first
-  /// leader from its election on. A client cannot tell.
-  var allRunCurrentRelease: Bool { get }
 }
 
 extension CallSink {
   @usableFromInline package var isClosed: Bool { false }
-  @usableFromInline package var allRunCurrentRelease: Bool { true }
 
   /// Submits a command or query, and returns the machine's reply.
   package nonisolated(nonsending) func call(

@@ -46,8 +46,6 @@ package struct ClusterExport {
     let id: UInt32
     let slots: Range<Int>
     let link: Link
-    /// Whether its leader verifies the slots in the request. Release 0.2.0 does not.
-    let verifiesSlots: Bool
     var copy: Copy?
     var scanner: CopyScanner?
   }
@@ -209,9 +207,7 @@ package struct ClusterExport {
       sources.append(
         Source(
           id: shard.id, slots: shard.firstSlot..<shard.endSlot,
-          link: Link(address: address, shard: holders.isEmpty ? nil : shard.id),
-          verifiesSlots: leader.supportedVersion ?? 0
-            >= VersionGate.verifiedExportSlots.version.rawValue))
+          link: Link(address: address, shard: holders.isEmpty ? nil : shard.id)))
     }
     // Connect first, so that writes do not wait for it.
     return holders.isEmpty ? beginCopies() : ask([], sources.map(\.link), .connecting)
@@ -224,7 +220,7 @@ package struct ClusterExport {
     let requests = sources.map { source in
       let slots = ["\(source.slots.lowerBound)", "\(source.slots.upperBound - 1)"]
       return Request(
-        link: source.link, words: Self.export("\(source.id)") + (source.verifiesSlots ? slots : []))
+        link: source.link, words: Self.export("\(source.id)") + slots)
     }
     return .ask(requests, timeout: holders.isEmpty ? Self.longTimeout : Self.shortTimeout)
   }
@@ -245,33 +241,17 @@ package struct ClusterExport {
     }
   }
 
-  /// Whether the slots of the copies must be confirmed by a status that follows their beginning.
-  private var needsStatus: Bool { sources.contains { !$0.verifiesSlots } }
-
   private mutating func release(after failure: Interruption?) -> Action {
     phase = .releasing(failure)
-    let witness = failure == nil && needsStatus ? [holders.first ?? sources[0].link] : []
     return .ask(
-      witness.map { Request(link: $0, words: Self.status) }
-        + holders.map { Request(link: $0, words: Self.export("RELEASE")) },
+      holders.map { Request(link: $0, words: Self.export("RELEASE")) },
       timeout: Self.shortTimeout)
   }
 
   private func confirmBeginning(_ answers: [Answer]) throws(Interruption) {
-    guard answers.suffix(holders.count).allSatisfy({ $0 == .integer(1) }) else {
+    guard answers.allSatisfy({ $0 == .integer(1) }) else {
       throw Interruption(
         cause: "TRYAGAIN a node resumed writes before all shards had started their copies")
-    }
-    guard needsStatus else { return }
-    let shards = try Self.report(answers[0]).shards
-    let owners = Set(shards.map { [Int($0.id), $0.firstSlot, $0.endSlot] })
-    // Without a hold, a merge may commit before the status shows it.
-    let merging = holders.isEmpty ? shards.filter { $0.mergesInto != nil } : []
-    for source in sources
-    where !owners.contains([Int(source.id), source.slots.lowerBound, source.slots.upperBound])
-      || merging.contains(where: { $0.id == source.id || $0.mergesInto == source.id })
-    {
-      throw Interruption(cause: Self.layoutChanged)
     }
   }
 

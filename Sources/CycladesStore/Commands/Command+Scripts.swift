@@ -67,22 +67,3 @@ extension Command {
       complexity: "O(N) where N is the length of all libraries"),
   ]
 }
-
-extension Command {
-  /// The variant of EVAL or EVAL_RO that is restricted to its declared keys; `nil` for other
-  /// commands.
-  package var withKeysGiven: Command? {
-    switch name {
-    case "eval", "evalquiet": Self.evalKeys
-    case "eval_ro": Self.evalKeysToRead
-    default: nil
-    }
-  }
-
-  /// The variant of EVAL that may not publish; `nil` for other commands.
-  package var withoutPublishing: Command? { name == "eval" ? Self.evalQuiet : nil }
-
-  private static let evalQuiet = scripts.first { $0.name == "evalquiet" }
-  private static let evalKeys = scripts.first { $0.name == "evalkeys" }
-  private static let evalKeysToRead = scripts.first { $0.name == "evalkeys_ro" }
-}

@@ -93,7 +93,7 @@ final class PlannedExecution {
     case .failed(let reply): reject(reply)
     case .needsCalls where !mayChangeHome(): switchToCalls()
     case _ where loanBytes > Loan.bytesMax:
-      coordinator.host?.hasInteractiveTransactions == true && program.reassignment == nil
+      program.reassignment == nil
         ? switchToCalls() : reject(homeShare.failure(Loan.tooLarge))
     case .conflict: wait(in: locked)
     case let error?: retry(after: error)
@@ -105,7 +105,7 @@ final class PlannedExecution {
 
   /// A batch waits where it has met a lock. Any other transaction gives up its locks, and queues.
   private func wait(in parts: [Int]) {
-    guard program.form == .pipeline, !attempt.lastSlots.isEmpty, transaction.retries.hasQueues
+    guard program.form == .pipeline, !attempt.lastSlots.isEmpty
     else { return retry(after: .conflict) }
     coordinator.counters.conflicts += 1
     if coordinator.plantedBug == .repeatsWithoutLocks { attempt.release() }
@@ -183,9 +183,7 @@ final class PlannedExecution {
       // Waiting does not help if a key has expired.
       case .conflict where validUntil == .max: wait(in: [plan.homeIndex])
       // This node places a key wrongly, which only the reply to a call on it would tell it.
-      case .needsKeys(let keys)
-      where attempt.version.has(.interactiveTransactions)
-        && Set(keys).isSubset(of: transaction.hints.discovered):
+      case .needsKeys(let keys) where Set(keys).isSubset(of: transaction.hints.discovered):
         switchToCalls()
       case .needsKeys(let keys):
         transaction.hints.discovered += keys

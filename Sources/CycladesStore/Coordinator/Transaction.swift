@@ -117,7 +117,7 @@ final class Transaction {
   /// A pipeline becomes interactive only after its loans have failed.
   var mayBeginWithCalls: Bool {
     guard program.form != .pipeline, let host = coordinator.host else { return false }
-    return host.hasInteractiveTransactions && host.table.shards.count > 1
+    return host.table.shards.count > 1
   }
 
   private func predictedMode(_ plan: TransactionPlan) -> Mode {
@@ -139,12 +139,12 @@ final class Transaction {
 
   /// Whether loans cannot serve it, or would log a read's values or a large argument.
   private func needsCalls(_ plan: TransactionPlan) -> Bool {
-    guard mayBeginWithCalls, let version = coordinator.host?.version else { return false }
+    guard mayBeginWithCalls else { return false }
     return program.reassignment?.isMerge == false
       || program.form == .multi
         && program.commands.contains { PackedCommand.command(of: $0)?.scope == .scan }
-      || version.has(.unloggedLoans) && plan.hasLoans && plan.combinesForRead
-      || version.has(.retainedCalls) && mode != .inShard && hasLargeScriptArgument
+      || plan.hasLoans && plan.combinesForRead
+      || mode != .inShard && hasLargeScriptArgument
   }
 
   private var hasLargeScriptArgument: Bool {

@@ -8,13 +8,11 @@ package protocol TransactionHost: AnyObject {
   var time: UInt64 { get }
   var now: Instant { get }
 
-  /// Whether the cluster has version 6.
-  var hasInteractiveTransactions: Bool { get }
   /// The highest version that the cluster is known to have.
   var version: ClusterVersion { get }
   /// The ID of this node, to which leaders send a ``LockGrant``.
   var node: UInt32 { get }
-  /// Whether a shard has a leader, and the cluster has version 5.
+  /// Whether a shard has a leader.
   func isReachable(_ shard: Int) -> Bool
 
   /// Submits a step at most once. A node's writes to one shard are applied in their order.
@@ -189,11 +187,7 @@ package final class TransactionCoordinator {
   }
 
   /// How a packed command or MULTI block would run in a pipeline; `nil` if it must run alone.
-  package func traits(of packed: RawSpan) -> Pipeline.Traits? {
-    guard let traits = itemReader.traits(of: packed) else { return nil }
-    let isSimple = !traits.isCompound && !traits.hasScripts
-    return isSimple || host?.version.has(.compoundPipelines) == true ? traits : nil
-  }
+  package func traits(of packed: RawSpan) -> Pipeline.Traits? { itemReader.traits(of: packed) }
 
   /// Whether a script has used several shards in its calls with a large argument; `nil` if unknown.
   package func expectsSeveralShards(ofScript digest: UInt64) -> Bool? {
@@ -255,9 +249,7 @@ package final class TransactionCoordinator {
   }
 
   /// Whether a write of this size is uploaded in pieces.
-  package func needsUpload(_ byteCount: Int) -> Bool {
-    byteCount > entryBytesMax && host?.hasInteractiveTransactions == true
-  }
+  package func needsUpload(_ byteCount: Int) -> Bool { byteCount > entryBytesMax }
 
   /// Submits a request to one shard. Later ones may overtake a write that needs an upload.
   package func submit(
@@ -270,22 +262,16 @@ package final class TransactionCoordinator {
     host?.submit(bytes, to: shard, isWrite: isWrite, late: late, done)
   }
 
-  private func version6Request(_ step: some Version6Step) -> [UInt8]? {
-    host?.version.has(.typedSteps) == true ? nil : step.version6Request
-  }
-
   /// - Parameter late: gets the result, or `nil` if there is none, after an unknown outcome.
-  func send<Step: Version6Step>(
+  func send<Step: TransactionStep>(
     _ step: Step, to shard: Int, late: ((Result<Step.Answer, StepError>?) -> Void)? = nil,
     _ done: @escaping (Result<Step.Answer, StepError>) -> Void
   ) {
     sendHeldCommits()
     if step.isWrite, !applied.isEmpty { sendForget(to: shard) }
-    let old = version6Request(step)
-    let decode: ([UInt8]) -> Result<Step.Answer, StepError>? =
-      old == nil ? { Result(decoding: $0.rawSpan) } : { step.result(inVersion6: $0.rawSpan) }
+    let decode = { (reply: [UInt8]) in Result<Step.Answer, StepError>(decoding: reply.rawSpan) }
     submit(
-      old ?? step.packed(as: Step.kind), to: shard, isWrite: step.isWrite,
+      step.packed(as: Step.kind), to: shard, isWrite: step.isWrite,
       late: late.map { late in { late(decode($0)) } }
     ) { [self] outcome, reply in
       guard outcome == .done else { return done(.failure(.unanswered(outcome))) }
@@ -297,15 +283,14 @@ package final class TransactionCoordinator {
   }
 
   /// Submits a step whose loss a timeout would repair.
-  func send<Step: Version6Step>(_ step: Step, to shard: Int) {
-    let request = version6Request(step) ?? step.packed(as: Step.kind)
-    submit(request, to: shard, isWrite: step.isWrite, late: nil) { _, _ in }
+  func send<Step: TransactionStep>(_ step: Step, to shard: Int) {
+    submit(step.packed(as: Step.kind), to: shard, isWrite: step.isWrite, late: nil) { _, _ in }
   }
 
   /// Submits a step to each of some shards, and collects the results in the same order.
   ///
   /// - Parameter abandons: whether to stop waiting for some silent shards, which then are `unreachable`.
-  func send<Step: Version6Step>(
+  func send<Step: TransactionStep>(
     _ steps: [(shard: Int, step: Step)], abandons: ((Set<Int>) -> Bool)? = nil,
     each: ((Int, Step.Answer) -> Void)? = nil,
     _ done: @escaping ([Result<Step.Answer, StepError>]) -> Void

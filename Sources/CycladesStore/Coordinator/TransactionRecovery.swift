@@ -62,7 +62,7 @@ package final class TransactionRecovery {
     let id = prepared.attempt.id
     let release = Release(id: id, ticket: prepared.attempt.ticket)
     if coordinator.plantedBug == .unlockOnTimeout { return coordinator.send(release, to: shard) }
-    let step = Resolve(id: id, isOrdered: prepared.footprint.orderedBy != nil)
+    let step = Resolve(id: id)
     coordinator.send(step, to: Int(prepared.home)) { [coordinator] result in
       guard result.error ?? .aborted == .aborted else { return }
       coordinator.counters.recovered += 1

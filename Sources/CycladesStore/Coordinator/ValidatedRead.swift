@@ -45,7 +45,7 @@ final class ValidatedRead {
     guard let host = coordinator.host else { return }
     let plan = TransactionPlan(program, host.table, .init(), coordinator.list)
     if plan.hasLoans {
-      guard host.version.has(.unloggedLoans), program.form == .command,
+      guard program.form == .command,
         PackedCommand.command(of: program.commands[0])?.isValidatable == true
       else { return done(nil, []) }
       return CombinedRead(program, retries) { [done] in done($0, []) }.attempt()

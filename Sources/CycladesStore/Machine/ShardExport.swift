@@ -16,13 +16,6 @@ extension StoreShard: ExportingMachine {
     return ShardCopy(snapshot)
   }
 
-  /// As ``copy()``, for builds below cluster version 6. Small hashes lose the order of insertion.
-  package func copyForOlderReaders() -> ShardCopy? {
-    guard let copy = copy() else { return nil }
-    shard.table.sortSnapshot()
-    return copy
-  }
-
   /// Restores the next part of a snapshot; see ``restore(_:)``.
   public func restore(part: [UInt8]) throws(StoreError) { try restore(part.rawSpan) }
 

@@ -173,8 +173,6 @@ struct Resolve: TransactionStep {
   static let kind = StepKind.resolve
 
   var id = TransactionID()
-  /// Whether the sender needs the predecessors. It is not sent.
-  var isOrdered = false
 
   mutating func fields(_ coder: inout some FieldCoder & ~Escapable) throws(RecordError) {
     try coder.code(&id)

@@ -43,9 +43,6 @@ package struct EvictionOffer {
   package func eviction(ofFirst count: Int) -> [UInt8] {
     let chosen = victims.prefix(count)
     let keys = chosen.map(\.key)
-    guard clusterVersion.has(.conditionalEvictions) else {
-      return PackedCommand.pack(code: PackedCommand.evictCode, keys, .v2)
-    }
     var conditions = Reply()
     conditions.append(littleEndian: UInt64(clamping: tableBytes - byteCount(ofFirst: count)))
     for victim in chosen { conditions.append(littleEndian: victim.version) }
@@ -72,7 +69,7 @@ package struct EvictionOffer {
 }
 
 extension EvictionOffer {
-  /// `nil` for the error of a leader that runs 0.3.0 or earlier.
+  /// `nil` for an error.
   package init?(decoding bytes: [UInt8]) {
     var reader = ByteReader(bytes.rawSpan)
     guard reader.read(UInt8.self) == Self.marker, let version = reader.read(UInt32.self),

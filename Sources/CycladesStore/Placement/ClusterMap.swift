@@ -502,3 +502,9 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     if layout == nil { place() } else { plan = storedPlan }
   }
 }
+
+extension ClusterMap: VersionedMachine {
+  package var versionNumber: UInt32 { version.rawValue }
+
+  package func switchCommand(to version: UInt32) -> [UInt8] { Array("version \(version)".utf8) }
+}

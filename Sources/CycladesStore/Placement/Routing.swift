@@ -74,15 +74,10 @@ extension SlotTable {
       guard let first = shard(after: current, isVisited) else { return .nothing }
       current = first
     }
-    var range = slots(of: current)
-    var following = shard(after: current, isVisited).map(slots(of:))
-    // The scan skipped slots that were frozen. Whichever shard ends up with them must scan them
-    // from the start.
-    if !shardsAdaptCursors, let split = split(of: current), given?.isOfLowerPart(of: range) == true
-    {
-      (range, following) = (range.lowerBound..<split.slot, split.slot..<range.upperBound)
-    }
-    let isPassed = shardsAdaptCursors && range.contains(given?.slot ?? 0)
+    let range = slots(of: current)
+    let following = shard(after: current, isVisited).map(slots(of:))
+    // A shard adapts a cursor within its slots by itself.
+    let isPassed = range.contains(given?.slot ?? 0)
     let cursor = isPassed ? nil : given?.adapted(to: range).rawValue
     let next = following.map { ScanCursor(slots: $0, position: 0).rawValue } ?? 0
     return .packed(

@@ -38,8 +38,6 @@ public struct SlotTable: Sendable, Equatable {
   public let splits: [Split]
   /// The patterns of `--keep-together`. Keys that match are in the shard of slot 0.
   package var keptPatterns: [[UInt8]] = []
-  /// Whether shards adapt the cursors of SCAN themselves, as they do from cluster version 5.
-  package var shardsAdaptCursors = false
   /// The shards that have slots, in the order of these.
   public private(set) var shards: [Int] = []
   private let base: [OwnedRange]

@@ -32,6 +32,10 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   /// The highest version that this build supports.
   public static let latest = v9
 
+  /// The lowest version that this build serves, which is that of release 0.5.0. It only replays the
+  /// log entries of older ones.
+  package static let floor = v7
+
   /// The version of Redis whose commands and replies are followed; clients switch features by it.
   package var redisVersion: String { has(.redis74Commands) ? "7.4.0" : "7.0.15" }
 

@@ -56,7 +56,7 @@ struct ScanCursor {
   init(rawValue: UInt64) { self.rawValue = rawValue }
 
   /// Whether the cursor was made for the first half of these slots, or less.
-  func isOfLowerPart(of slots: Range<Int>) -> Bool {
+  private func isOfLowerPart(of slots: Range<Int>) -> Bool {
     slot == slots.lowerBound && size < ScanCursor(slots: slots, position: 0).size
   }
 

@@ -1,5 +1,5 @@
-// The error texts of cluster version 1. They must never change: replicas of the first release
-// compute the same bytes. Those of scripts are in `CSources/Script/errors.c`.
+// The error texts of cluster version 1. They must never change: audits compare the replies
+// of replayed entries. Those of scripts are in `CSources/Script/errors.c`.
 
 extension ShardError {
   var version1Message: String {

@@ -1,10 +1,12 @@
 /// A change of behaviour that waits for a cluster version. Code asks for it by name, as in
 /// `clusterVersion.has(.scriptUndo)`, and keeps the old behaviour for earlier log entries.
 ///
-/// A gate can be removed, with the old behaviour, once no supported release leaves a log entry below
-/// its version or runs in a cluster below it. The script runtime's gates are in `CSources/Script/gates.h`.
+/// Nodes serve only `ClusterVersion.floor` and later versions, so the gates up to it are for replay: only
+/// shards and the cluster map ask for them. They stay for as long as the data of release 0.5.0 must open,
+/// because every cluster up to that release began at version 1, and stayed there while a founder was
+/// missing. The script runtime's gates are in `CSources/Script/gates.h`.
 package enum VersionGate {
-  // Version 2, since 0.2.0. Removable once the logs and nodes of 0.1.0 are no longer supported.
+  // Version 2, since 0.2.0.
 
   /// Snapshots and data folders record the cluster version.
   case recordedVersion
@@ -13,7 +15,7 @@ package enum VersionGate {
   /// Errors that are Cyclades' own have new wording.
   case rewordedErrors
 
-  // Version 3, since 0.2.0. Removable once the logs and nodes of 0.1.0 are no longer supported.
+  // Version 3, since 0.2.0.
 
   /// Commands, options and replies follow Redis 7.4, not 7.0.
   case redis74Commands
@@ -36,12 +38,12 @@ package enum VersionGate {
   /// A node answers the queries that another sends to all nodes.
   case clusterQueries
 
-  // Version 4, since 0.2.0. Removable once the logs and nodes of 0.1.0 are no longer supported.
+  // Version 4, since 0.2.0.
 
   /// Shards store scripts, whose calls are logged by digest.
   case storedScripts
 
-  // Version 5, since 0.2.0. Removable once the logs and nodes of 0.1.0 are no longer supported.
+  // Version 5, since 0.2.0.
 
   /// Commands span shards, and a shard defers one that it cannot run yet.
   case transactions
@@ -54,7 +56,7 @@ package enum VersionGate {
   /// A cluster can have more than 32 nodes.
   case largeClusters
 
-  // Version 6, since 0.3.0. Removable once the logs and nodes of 0.2.0 are no longer supported.
+  // Version 6, since 0.3.0.
 
   /// Transferred values, logged scans and scripts do not depend on a replica's history.
   case contentOnlyResults
@@ -71,7 +73,7 @@ package enum VersionGate {
   /// An element of a collection may be as large as a string.
   case largeElements
 
-  // Version 7, from 0.4.0. Removable once the logs and nodes of 0.3.0 are no longer supported.
+  // Version 7, since 0.4.0.
 
   /// Transactions have one set of steps, with typed results; see the folder `Version6`.
   case typedSteps

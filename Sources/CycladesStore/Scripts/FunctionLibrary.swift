@@ -72,13 +72,6 @@ package struct FunctionLibrary: Sendable, Equatable {
     default: false
     }
   }
-
-  /// The script that calls a function of a library, for a command without a ``ScriptContext``.
-  package static func script(_ code: [UInt8], calling function: [UInt8]) -> [UInt8] {
-    let body: ArraySlice = code.drop { $0 != UInt8(ascii: "\n") }
-    let head: [UInt8] = Array("#!lua function=".utf8) + function
-    return head + body
-  }
 }
 
 /// The function libraries of a cluster. Function names are unique, ignoring case.

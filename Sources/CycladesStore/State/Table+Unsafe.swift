@@ -354,9 +354,6 @@ internal import CCycladesTable
   /// Begins a snapshot; the sums are those of the table at this moment.
   mutating func beginSnapshot() -> Sums { unsafe Sums(cyc_table_snapshot_begin(raw)) }
 
-  /// Makes the snapshot that has just begun give the fields of small hashes in the order of large ones.
-  mutating func sortSnapshot() { unsafe cyc_table_snapshot_sort(raw) }
-
   mutating func endSnapshot() { unsafe cyc_table_snapshot_end(raw) }
 
   /// Visits the next piece, of at most `byteCount` bytes, of some key's value.

@@ -40,21 +40,4 @@ extension StepResult {
     case .unanswered: preconditionFailure("no shard replies that it has not answered")
     }
   }
-
-  func check(isWrite: Bool = true) throws(StepError) {
-    switch status {
-    case .ok: return
-    case .conflict: throw isWrite ? .conflict : .pendingWrites(horizon: slot)
-    case .stalled: throw .stalled
-    case .waiting: throw .waiting
-    case .moved: throw .moved(patterns: keys)
-    case .aborted: throw .aborted
-    case .failed: throw .failed(reply: replies)
-    case .undone: throw .undone(replies: replies)
-    case .oversized: throw .oversized(loanBytes: number)
-    case .needsKeys: throw .needsKeys(keys)
-    case .needsCalls: throw .needsCalls(loanBytes: number)
-    case .unfinished: throw .unfinished
-    }
-  }
 }

@@ -1,10 +1,10 @@
 internal import CycladesStateMachine
 
-// This folder translates between today's steps and those of cluster versions 5 and 6. A shard replies
-// in the form in which it was asked, and a coordinator asks in the old form until version 7.
+// This folder replays the steps of cluster versions 5 and 6, which no coordinator of this build sends. A
+// shard replies in the form in which it was asked, because audits compare the replies of replicas.
 //
-// Remove the folder once the logs and nodes of 0.3.0 are no longer supported. `TransactionStep` then
-// replaces `Version6Step` in `StepServer` and `TransactionCoordinator`.
+// It stays for as long as the data of release 0.5.0 must open: that release sends these steps while its
+// cluster is below version 7.
 
 enum Version6Kind: UInt8, BinaryRecord {
   case prepare, decide, commit, release, resolve, forget, retry, read, measure
@@ -28,12 +28,9 @@ enum Version6Kind: UInt8, BinaryRecord {
 }
 
 protocol Version6Step: TransactionStep {
-  /// `nil` if it needs version 7, which the cluster then has.
-  var version6Kind: Version6Kind? { get }
   mutating func fields(of kind: Version6Kind, _ coder: inout some FieldCoder & ~Escapable)
     throws(RecordError)
   static func result(of answer: Answer) -> StepResult
-  func answer(in result: StepResult) throws(StepError) -> Answer
 }
 
 extension Version6Step {
@@ -49,36 +46,16 @@ extension Version6Step {
     guard (try? fields(of: kind, &reader)) != nil, reader.isAtEnd else { return nil }
   }
 
-  var version6Request: [UInt8]? {
-    guard let kind = version6Kind else { return nil }
-    var bytes = Reply()
-    bytes.append(littleEndian: StepKind.code)
-    kind.encode(to: &bytes)
-    var step = self
-    try? step.fields(of: kind, &bytes)
-    return bytes.bytes
-  }
-
   static func version6Reply(_ result: Result<Answer, StepError>, at slot: LogSlot) -> StepResult {
     var reply: StepResult
     do { reply = Self.result(of: try result.get()) } catch { reply = StepResult(error) }
     reply.slot = slot
     return reply
   }
-
-  func result(inVersion6 reply: RawSpan) -> Result<Answer, StepError>? {
-    guard let result = StepResult(decoding: reply) else { return nil }
-    do { return .success(try answer(in: result)) } catch { return .failure(error) }
-  }
 }
 
 extension Version6Step where Answer == LogSlot {
   static func result(of answer: Answer) -> StepResult { StepResult() }
-
-  func answer(in result: StepResult) throws(StepError) -> Answer {
-    try result.check()
-    return result.slot
-  }
 }
 
 extension Version6Step where Answer == Verdict {
@@ -86,12 +63,5 @@ extension Version6Step where Answer == Verdict {
     StepResult(
       replies: verdict.replies, number: verdict.isUnfinished ? 1 : 0, writeBacks: verdict.writeBacks
     )
-  }
-
-  func answer(in result: StepResult) throws(StepError) -> Verdict {
-    try result.check()
-    return Verdict(
-      slot: result.slot, replies: result.replies, writeBacks: result.writeBacks,
-      isUnfinished: result.number > 0)
   }
 }

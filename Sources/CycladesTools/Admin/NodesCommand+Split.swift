@@ -34,12 +34,6 @@ extension NodesCommand {
         scripts on keys of both halves are slower, unless those match --keep-together.
         """)
     @Argument(help: "The shard's ID, as shown by 'cyclades status'.") var shard: UInt32
-    @Flag(
-      help: """
-        Confirm that keys used together have the same hash {tag}. Required to split a cluster's \
-        only shard below cluster version 5.
-        """)
-    var taggedKeys = false
     @Flag(help: "Cancel the shard's split in progress.")
     var cancel = false
     @OptionGroup var target: Target
@@ -52,15 +46,6 @@ extension NodesCommand {
       let first = try await StatusReport.fetch(from: target.address())
       guard let before = first.shards.first(where: { $0.id == shard }) else {
         throw CommandFailure("there is no shard \(shard). Run 'cyclades status' to list the shards")
-      }
-      guard
-        cancel || taggedKeys || first.shards.count > 1
-          || first.clusterVersion ?? 0 >= VersionGate.transactions.version.rawValue
-      else {
-        throw CommandFailure(
-          "shard \(shard) is the only shard, and a split cannot be undone. Afterwards, "
-            + "multi-key commands fail unless their keys have the same hash {tag}. If yours do, "
-            + "add --tagged-keys")
       }
       let report = try await ask(before, time)
       guard let new = report.shards.first(where: { $0.lastSlot == before.lastSlot }) else {

@@ -31,8 +31,8 @@ final class ShardWorld {
   var random: SplitMix
   /// Whether clients write and read, 20 times a second each.
   var isLoaded = true
-  /// The nodes that start with the cluster version of release 0.3.0.
-  var outdated: Set<NodeID> = []
+  /// The cluster version of each node's release, if it is not this one's.
+  var releases: [NodeID: UInt32] = [:]
   var paused: Set<NodeID> = []
   /// The running nodes.
   private(set) var nodes: [NodeID: ShardNode<Numbers>] = [:]
@@ -122,7 +122,7 @@ final class ShardWorld {
     host.limits = limits
     host.foundingWait = foundingWait
     host.plantedBug = plantedBug
-    if outdated.contains(node) { host.supportedVersion = 1 }
+    if let version = releases[node] { host.supportedVersion = version }
     let resolver = NameResolver(reactor) { name, done in
       done(.success(try! SocketAddress(parsing: name)))
     }

@@ -5,9 +5,9 @@ import Testing
 struct ScriptUploadTests {
   private static let eval = #"EVAL "return redis.call('INCR', KEYS[1])" 1 n"#
 
-  @Test("a repeated script is stored once, from version 4", arguments: [ClusterVersion.v3, .v4])
-  func storing(version: ClusterVersion) throws {
-    let cluster = try VirtualCluster(version: version)
+  @Test("a repeated script is stored once")
+  func storing() throws {
+    let cluster = try VirtualCluster()
     defer { cluster.stop() }
     let client = cluster.client(of: cluster.leader)
     client.ask("SELECT 3")
@@ -18,7 +18,7 @@ struct ScriptUploadTests {
     for _ in 0..<20 { client.send(padded) }
     cluster.run(for: .milliseconds(200))
     #expect(client.take() == [String](repeating: ":1", count: 20).joined(separator: " "))
-    #expect((cluster.loggedBytes - before < 20 * 50_000) == (version == .v4))
+    #expect(cluster.loggedBytes - before < 20 * 50_000)
   }
 
   @Test("scripts and functions go on through a failover and a restart")

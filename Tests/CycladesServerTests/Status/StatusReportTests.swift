@@ -107,7 +107,7 @@ struct ClusterSurveyTests {
         group: $0, ledRound: $0 == 0 || down.isEmpty ? 1 : nil, commit: 0, applied: 0, keys: 0,
         members: $1, learners: [])
     }
-    return ClusterSurvey(report, replicas: [1: own], older: [2, 3, 4, 5])
+    return ClusterSurvey(report, replicas: [1: own, 2: [], 3: [], 4: [], 5: []])
   }
 
   @Test func readinessWaitsForAnElectionButNotForALostQuorum() {

@@ -26,7 +26,7 @@ class FakeHost: ShardHost {
     /// Whether writes are done only when their outcome was said to be unknown.
     var isLate = false
     /// The cluster version of the shards.
-    var version = ClusterVersion.v1
+    var version = ClusterVersion.latest
     /// Whether the node has a cluster map, which is as the cluster was founded.
     var hasMap = false
     /// Called before the node serves.
@@ -229,6 +229,7 @@ final class FakeServer {
         host.map = ClusterMap(founders: [1, 2], shardCount: settings.shards)
         return host
       }
+      if script.version >= .floor { node.cluster.upgrades.inspectReplicas() }
       script.prepare(node.cluster)
       try node.start()
       held.ports = (node.addresses.cluster.port, node.addresses.plain.port)

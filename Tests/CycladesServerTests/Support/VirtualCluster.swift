@@ -85,10 +85,12 @@ final class VirtualCluster {
   /// Changes the configuration of nodes that start from now on.
   var adjust: (inout StoreServerConfiguration) -> Void
 
+  /// The version that those nodes support. Below the floor they only write an old log.
+  var version: ClusterVersion
+
   let world: World
   private let folder = FileManager.default.temporaryDirectory.path + "/cyclades-test-\(UUID())"
   private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-  private let version: ClusterVersion
   /// Those of the nodes, and that of the clients.
   private var reactors: [Reactor?]
   private(set) var stores: [HostedStore?]
@@ -97,7 +99,7 @@ final class VirtualCluster {
 
   /// Founds a cluster, by default with one shard and one spare.
   init(
-    version: ClusterVersion = .latest, nodes: Int = 3,
+    version: ClusterVersion = .latest, nodes: Int = 3, absent: Set<Int> = [],
     _ adjust: @escaping (inout StoreServerConfiguration) -> Void = { _ in }
   ) throws {
     (self.version, self.adjust) = (version, adjust)
@@ -106,7 +108,7 @@ final class VirtualCluster {
     stores = Array(repeating: nil, count: nodes)
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     reactors[nodes] = try makeReactor(nodes)
-    for node in stores.indices { try start(node) }
+    for node in stores.indices where !absent.contains(node) { try start(node) }
     run(for: .seconds(2))
   }
 

@@ -163,24 +163,20 @@ distributed actor IndexedDiary: DurableActor {
   @Test("an array with gaps equals an Array", arguments: UInt64(1)...4)
   func gaps(seed: UInt64) {
     var random = SplitMix(seed: seed)
-    let turn = Turn()
-    turn.allowsGaps = true
     var (array, model) = (DurableArray<Int>(), [Int]())
-    Turn.$current.withValue(turn) {
-      for step in 0..<1500 {
-        let start = Int.random(in: 0...model.count, using: &random)
-        let range = start..<min(model.count, start + .random(in: 0..<4, using: &random))
-        let elements = (0..<Int.random(in: 0..<5, using: &random)).map { 10 * step + $0 }
-        array.replaceSubrange(range, with: elements)
-        model.replaceSubrange(range, with: elements)
-        if step % 97 == 0 {
-          array.removeAll { $0 % 7 == 0 }
-          model.removeAll { $0 % 7 == 0 }
-          array.append(step)
-          model.append(step)
-        }
-        if step % 10 == 0 { #expect(Array(array) == model) }
+    for step in 0..<1500 {
+      let start = Int.random(in: 0...model.count, using: &random)
+      let range = start..<min(model.count, start + .random(in: 0..<4, using: &random))
+      let elements = (0..<Int.random(in: 0..<5, using: &random)).map { 10 * step + $0 }
+      array.replaceSubrange(range, with: elements)
+      model.replaceSubrange(range, with: elements)
+      if step % 97 == 0 {
+        array.removeAll { $0 % 7 == 0 }
+        model.removeAll { $0 % 7 == 0 }
+        array.append(step)
+        model.append(step)
       }
+      if step % 10 == 0 { #expect(Array(array) == model) }
     }
     #expect(Array(array) == model)
   }

@@ -115,9 +115,9 @@ extension ServerTests {
       check(waiters, ["q f", "q g", "q h"])
     }
 
-    @Test("are woken by every way in which a stream can go", arguments: [ClusterVersion.v2, .v3])
-    func streamGoes(version: ClusterVersion) throws {
-      let cluster = try VirtualCluster(version: version)
+    @Test("are woken by every way in which a stream can go")
+    func streamGoes() throws {
+      let cluster = try VirtualCluster()
       defer { cluster.stop() }
       let (writer, reader) = (cluster.client(of: 0), cluster.client(of: (cluster.leader + 1) % 3))
       let gone = [
@@ -130,11 +130,9 @@ extension ServerTests {
         writer.send("FLUSHALL", "XGROUP CREATE s g $ MKSTREAM", "SADD t 1")
         reader.send("XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
         writer.send(line)
-        cluster.run(for: .milliseconds(line == "PEXPIRE s 1" ? 200 : version < .v3 ? 60 : 1))
+        cluster.run(for: .milliseconds(line == "PEXPIRE s 1" ? 200 : 1))
         let code =
-          line.hasPrefix("XGROUP")
-          ? "-NOGROUP"
-          : version < .v3 ? "-UNBLOCKED" : gone.contains(line) ? "-NOGROUP" : "-WRONGTYPE"
+          line.hasPrefix("XGROUP") || gone.contains(line) ? "-NOGROUP" : "-WRONGTYPE"
         #expect(reader.take().hasPrefix(code), "\(line)")
       }
     }

@@ -19,10 +19,10 @@ extension ServerTests {
       }
     }
 
-    /// Whether the shard of a key applies scripts by the rules of version 2, where NaN has one sign.
+    /// Whether the shard of a key follows the rules of version 9.
     private func hasNewRules(_ client: TestClient, key: String) throws -> Bool {
-      try client.ask("EVAL", "return tostring(math.acos(2)) == '-nan' and 1 or 0", "1", key)
-        == .integer(1)
+      _ = try client.ask("SET", key, "v")
+      return try client.ask("OBJECT", "IDLETIME", key).isError("ERR")
     }
 
     @Test(
@@ -30,24 +30,24 @@ extension ServerTests {
       arguments: [1, 2])
     func rollingUpgrade(reactors: Int) async throws {
       try await withCluster(
-        reactors: [1: reactors, 3: reactors], shards: 4, versions: [.v2, .v2, .v1]
+        reactors: [1: reactors, 3: reactors], shards: 4, versions: [.v9, .v9, .floor]
       ) {
         cluster in
         let client = try cluster.client(of: 1)
         let keys = (0..<20).map { "key-\($0)" }
         #expect(try keys.allSatisfy { try !hasNewRules(client, key: $0) })
         let report = try await cluster.status(of: 1)
-        #expect(report.clusterVersion == 1)
-        #expect(report.nodes.map(\.supportedVersion) == [2, 2, 1])
+        #expect(report.clusterVersion == 7)
+        #expect(report.nodes.map(\.supportedVersion) == [9, 9, 7])
 
         // A node that is down is still a member, and may come back as it was.
         await cluster.stop(3)
         try await Task.sleep(for: .seconds(1))
-        #expect(try await cluster.status(of: 1).clusterVersion == 1)
+        #expect(try await cluster.status(of: 1).clusterVersion == 7)
 
         cluster.adjust[3] = nil
         try cluster.start(3)
-        try await awaitVersion(.v2, in: cluster)
+        try await awaitVersion(.v9, in: cluster)
         for key in keys {
           while try !hasNewRules(client, key: key) { try await Task.sleep(for: .milliseconds(20)) }
         }
@@ -108,8 +108,8 @@ extension ServerTests {
 
     @Test("clients cannot raise the version")
     func notByClients() async throws {
-      try await withCluster(shards: 4, versions: [.v2, .v2, .v1]) { cluster in
-        let reply = try cluster.client(of: 1).ask("CYCLADES", "NODES", "VERSION", "2")
+      try await withCluster(shards: 4, versions: [.v9, .v9, .floor]) { cluster in
+        let reply = try cluster.client(of: 1).ask("CYCLADES", "NODES", "VERSION", "9")
         #expect(reply.isError("ERR"))
       }
     }

@@ -64,7 +64,6 @@ private final class BackupRun: @unchecked Sendable {
     var options = ActorOptions()
     options.shards = 3
     try ActorSimulation.run([Pouch.self], seed: seed, options: options) { [self] simulation in
-      if seed % 4 == 3 { simulation.delayUpgrade(until: .seconds(3)) }
       await withDiscardingTaskGroup { group in
         for _ in 0..<2 { group.addTask { await self.transfer(simulation) } }
         group.addTask { await self.raiseMarks(simulation) }

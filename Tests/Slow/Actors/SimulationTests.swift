@@ -329,7 +329,6 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
       [Ledger.self, Machine.self, Sleeper.self], seed: seed, options: options
     ) {
       [options] in
-      if seed % 11 % 4 == 2 { $0.delayUpgrade(until: .milliseconds($0.random(in: 1000..<7000))) }
       try await Bank($0, options, isPipelined: isPipelined).run()
     }
   }
@@ -347,6 +346,13 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   func transfers() {
     for seed in Self.seeds {
       do { try simulate(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
+  @Test("the messages and timers of a log in format 1 run once")
+  func oldLogs() {
+    for seed in Self.seeds {
+      do { try OldActorLog.simulate(seed: seed) } catch { Issue.record(error) }
     }
   }
 

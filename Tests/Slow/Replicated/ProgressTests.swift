@@ -19,7 +19,7 @@ import Testing
   @Test(
     arguments: zip(
       HostBug.ofApps + [.keepsSilentLinks],
-      ["runs Cyclades 0.2.0", "a second cluster", "all calls end"]))
+      ["a second cluster", "all calls end"]))
   func plantedBugIsFound(bug: HostBug, symptom: String) {
     for seed: UInt64 in 1...300 {
       do { try ProgressRun(seed: seed, plantedBug: bug).run() } catch {

@@ -48,20 +48,6 @@ struct CollectionOrderTests {
     _ = try restored(harness)
   }
 
-  @Test("older readers get small hashes in the order that they require", arguments: [10, 300])
-  func olderReaders(count: Int) throws {
-    let parts = try [ClusterVersion.v5, .v6].map { version in
-      let harness = Harness(clusterVersion: version)
-      for number in 0..<20 * count { _ = harness("HSET", "h\(number % 20)", "f\(number)", "v") }
-      let copy = try #require(
-        version == .v5 ? harness.shard.copy() : harness.shard.copyForOlderReaders())
-      var part = Reply()
-      while copy.next(into: &part, byteCountTarget: 1 << 20) {}
-      return part.bytes
-    }
-    #expect(parts[0] == parts[1])
-  }
-
   @Test(
     "a small sorted set scans by score, from cluster version 6",
     arguments: [ClusterVersion.v5, .v6])

@@ -183,16 +183,14 @@ private struct IndexMerge: Sendable {
       do {
         return try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true)
       } catch let error as ActorError {
-        let isOld = error.code == .unknownMethod || error.code == .unknownActor
         guard error.code == .indexIncomplete, waited < min(fillWaitMax, cluster.options.callTimeout)
         else {
           var reason = error.message
-          if isOld { reason = "its leader runs Cyclades 0.4.0 or earlier; upgrade all nodes" }
           if error.code == .timeout, cluster.client?.link.isOutdated != true {
             reason = "no leader has answered within `callTimeout`"
           }
           throw ActorError(
-            isOld ? .indexIncomplete : error.code, call.actor, .notDone,
+            error.code, call.actor, .notDone,
             "the index \"\(name)\" of \(request.type!.text) was not read: \(reason)")
         }
         let pause = .milliseconds(10) + waited / 4

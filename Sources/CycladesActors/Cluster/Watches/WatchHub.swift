@@ -195,13 +195,7 @@ final class WatchHub: Sendable {
           await cluster.tasks.sleep(Self.retryDelay)
           continue
         }
-        var failure = error as? ActorError ?? ActorError(.coding, call.actor, .notDone, "\(error)")
-        if failure.code == .unknownMethod || failure.code == .unknownActor {
-          failure = ActorError(
-            .unknownMethod, call.actor, .notDone,
-            "its leader runs Cyclades 0.4.0 or earlier, which has no watches; upgrade all nodes")
-        }
-        fail(shard, failure)
+        fail(shard, error as? ActorError ?? ActorError(.coding, call.actor, .notDone, "\(error)"))
         return nil
       }
     }

@@ -17,8 +17,7 @@ package protocol ShardAccess<State>: AnyObject {
   /// The lowest app version that the releases of the nodes declare; `nil` while one is unreachable.
   var lowestDeclaredVersion: Int? { get }
 
-  /// `nil` until all nodes, present and future, know cluster version 8.
-  var runStatus: RunStatus? { get }
+  var runStatus: RunStatus { get }
 
   func runCounters(of shard: UInt32) -> RunCounters
   /// The node to try. Without a replica here it may be any member.
@@ -27,8 +26,6 @@ package protocol ShardAccess<State>: AnyObject {
   func knownLeader(of shard: UInt32) -> NodeID?
   /// A number that identifies this node's term as a shard's leader; `nil` if it does not lead.
   func term(of shard: UInt32) -> UInt64?
-  /// Whether all members of a shard, present and future, know the formats of this release.
-  func allRunCurrentRelease(shard: UInt32) -> Bool
   /// This node's replica. Not to be called from an observer or from the completion of a write.
   func machine(of shard: UInt32) -> TypedMachine<State>?
   /// Proposes a command to any shard of the cluster.

@@ -10,7 +10,7 @@ final class AppUpgrader {
   /// The nodes besides a group's members that may get or read its state; `nil` while unknown.
   var otherNodes: () -> [NodeID]? = { [] }
   private unowned let host: ReplicaHost
-  private let gates: [ReleaseGate]
+  private let gate: ReleaseGate?
   private var dueAt: UInt64 = 0
   /// By group, the time before which no further entry is proposed.
   private var retryAt: [Int: UInt64] = [:]
@@ -21,8 +21,8 @@ final class AppUpgrader {
   /// The most entries per round, because each makes its group's replicas encode their state.
   private static let entriesMax = 32
 
-  init(_ settings: AppSettings, gates: [ReleaseGate], host: ReplicaHost) {
-    self.gates = gates
+  init(_ settings: AppSettings, gate: ReleaseGate?, host: ReplicaHost) {
+    self.gate = gate
     self.settings = settings
     self.host = host
   }
@@ -37,7 +37,7 @@ final class AppUpgrader {
     guard !led.isEmpty, let others = otherNodes() else { return }
     var nodes = Set(others)
     for replica in led { nodes.formUnion(replica.core.schedule.newest.members.lazy.map(\.id)) }
-    for gate in gates { gate.open(ifSupportedBy: nodes) }
+    gate?.open(ifSupportedBy: nodes)
     let announced = nodes.sorted().map { (node: $0, app: host.appAnnouncement(of: $0)) }
     report(
       awaited: led.contains(where: isBehind)

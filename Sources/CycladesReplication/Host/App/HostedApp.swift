@@ -4,9 +4,9 @@ import CycladesTransport
 /// What a host does for the releases of an app whose typed state it replicates.
 final class HostedApp {
   let upgrader: AppUpgrader
-  let gate: ReleaseGate
+  /// `nil` unless the node supports a version above both floors.
+  let gate: ReleaseGate?
   /// `nil` unless the machines can have runs.
-  let runsGate: ReleaseGate?
   let runs: RunStore?
   let fence: LostNodeFence
   let encodings: EncodingScheduler
@@ -27,16 +27,14 @@ final class HostedApp {
     self.host = host
     let isFolderNew = groups.allSatisfy(\.index.isEmpty) && snapshots.allSatisfy { $0 == 0 }
     let machine = host.makeMachine(0)
-    gate = ReleaseGate(
-      version: AppSettings.clusterVersion, flag: settings.requiresClusterVersion,
-      isFolderNew: isFolderNew, host: host)
+    let latest = host.configuration.supportedVersion
+    gate =
+      latest <= AppSettings.runsVersion
+      ? nil
+      : ReleaseGate(
+        version: latest, flag: settings.requiresLatestVersion, isFolderNew: isFolderNew, host: host)
     runs = machine is any RunMachine ? RunStore(host) : nil
-    runsGate = runs.map { _ in
-      ReleaseGate(
-        version: AppSettings.runsVersion, flag: settings.requiresRunsVersion,
-        isFolderNew: isFolderNew, host: host)
-    }
-    upgrader = AppUpgrader(settings, gates: [gate, runsGate].compactMap(\.self), host: host)
+    upgrader = AppUpgrader(settings, gate: gate, host: host)
     encodings = EncodingScheduler(host)
     announcement = AppAnnouncement(
       version: settings.version, holdsVersion: settings.holdsVersion.isSet)
@@ -56,10 +54,9 @@ final class HostedApp {
     runs?.stop()
   }
 
-  func leaderChanged(of replica: Group) {
-    gate.open(ifFounding: replica)
-    runsGate?.open(ifFounding: replica)
-  }
+  var versionFloor: UInt32 { runs == nil ? AppSettings.clusterVersion : AppSettings.runsVersion }
+
+  func leaderChanged(of replica: Group) { gate?.open(ifFounding: replica) }
 
   func tick(_ now: UInt64) {
     history.tick(
@@ -67,8 +64,7 @@ final class HostedApp {
       machine: { host.member($0).flatMap { $0.rebuild == nil ? $0.app : nil } },
       covered: host.snapshots.covered)
     upgrader.tick(now)
-    gate.share()
-    runsGate?.share()
+    gate?.share()
     runs?.tick(now)
     fence.tick()
     firstSnapshots.tick(now, host.snapshots)
@@ -129,29 +125,12 @@ extension ReplicaHost {
   /// Whether every node that can take part in the cluster knows this release's app formats. It
   /// becomes true at a different time on each node, so `apply` must not depend on it: log a command
   /// that switches formats, and that older releases cannot decode.
-  package var allRunCurrentRelease: Bool { app?.gate.isOpen ?? false }
+  package var allRunCurrentRelease: Bool { app?.gate?.isOpen ?? true }
 
-  /// `nil` until all nodes know sorted runs, in the same sense.
-  package var runStatus: RunStatus? { app?.runsGate?.isOpen == true ? app?.runs?.status : nil }
+  package var runStatus: RunStatus { app?.runs?.status ?? RunStatus() }
 
   package func runCounters(of group: UInt32) -> RunCounters {
     app?.runs?.counters[Int(group)] ?? RunCounters()
-  }
-
-  /// Set while a reachable peer predates idempotency keys and event handlers.
-  package var refusalOfExtendedCommands: ReplicationError? {
-    let countsSilent = configuration.plantedBug == .silentPeerIsOld
-    if allRunCurrentRelease, !countsSilent { return nil }
-    let old = peerDirectory.ids.first {
-      (countsSilent ? peerDirectory.isConnected($0) : peerDirectory.canServeRequests($0))
-        && appAnnouncement(of: $0) == nil
-    }
-    return old.map {
-      ReplicationError(
-        .notDone,
-        "node \($0) runs Cyclades 0.2.0, which has no idempotency keys, handlers or clients (not "
-          + "done); upgrade it first")
-    }
   }
 
   /// Stops like `stop()`, with a snapshot of an app's states, and then calls `done`.

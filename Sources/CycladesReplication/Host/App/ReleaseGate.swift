@@ -1,10 +1,10 @@
 import CycladesPaxos
 
-/// Decides when an app's groups may use the formats of a cluster version.
+/// Decides when an app's groups may use the formats of a cluster version above the `VersionFloor`.
 ///
 /// The gate opens for good when a leader requires the cluster version of these formats. Handshakes
 /// spread that to all nodes. From then on an older build opens none of their folders, and stops when
-/// it meets one of them; see `ReplicaHost+Versions.swift`.
+/// it meets one of them.
 struct ReleaseGate {
   private unowned let host: ReplicaHost
   private let flag: NodeFlag

@@ -5,8 +5,8 @@ import CycladesTransport
 /// The blocked commands of a reactor's clients that watch this node's replicas, in FIFO queues by
 /// key.
 ///
-/// These are XREAD, which consumes nothing, and the commands that a shard does not queue: all
-/// below cluster version 3, or when its queues are full. Their order holds only within one reactor.
+/// These are XREAD, which consumes nothing, and the commands that a shard does not queue because its
+/// queues are full. Their order holds only within one reactor.
 struct BlockedPops {
   private struct Key: Hashable {
     var group: UInt32

@@ -100,7 +100,6 @@ final class Blocking: IterationFeature, BlockingHandler {
     let timeout = command.timeout(arguments)
     pop.isQueued =
       command.name != "xread" && destination != .severalShards
-      && cluster.hasReached(.waitQueues, in: destination)
     let mustQueue = !pop.isQueued && timeout != nil && isBehindOthers(pop)
     pop.hasWaited = mustQueue
     // The keys are watched before the first attempt, so that no push after its outcome is missed.
@@ -155,7 +154,7 @@ final class Blocking: IterationFeature, BlockingHandler {
     }
     let isInQueues =
       pop.isQueued && outcome == .done && !reply.isRetry && queued.record(reply, of: pop)
-    if Self.isRetryable(outcome) || reply.isRetry && cluster.hasTransactions {
+    if Self.isRetryable(outcome) || reply.isRetry {
       if let ending = pop.ending { return conclude(pop, ending, for: client) }
       reactor.schedule(after: Self.retryDelay) { [weak self] in
         if let self, current[pop.connection] === pop { attempt(pop) }
@@ -439,7 +438,7 @@ final class Blocking: IterationFeature, BlockingHandler {
     let isApart = { (other: [UInt8]) in self.cluster.table.shard(of: other.rawSpan) != shard }
     let isSpread =
       pop.keys.dropFirst().contains(where: isApart) || pop.targetKey.map(isApart) == true
-    return isSpread && cluster.isOneKeyspace ? .severalShards : .shard(UInt32(shard))
+    return isSpread ? .severalShards : .shard(UInt32(shard))
   }
 
   private func owners(of pop: BlockedPop) -> [UInt32] {

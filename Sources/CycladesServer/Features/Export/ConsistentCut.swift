@@ -11,7 +11,7 @@ final class ConsistentCut {
   /// Calls `ready` in a later iteration, when the copies may begin or the cut has failed.
   init(_ cluster: ClusterView, atMost duration: Duration, ready: @escaping () -> Void) {
     let reactor = cluster.reactor
-    guard cluster.isOneKeyspace, !cluster.isUnsharded else {
+    guard !cluster.isUnsharded else {
       hasLasted = true
       reactor.schedule(after: .zero, ready)
       return

@@ -128,8 +128,7 @@ final class ShardExports: Feature {
         if let refusal {
           return client.completeBarrier(sequence) { $1.append(contentsOf: refusal) }
         }
-        // Readers name the slots from cluster version 6.
-        self?.beginExport(of: group, owning: slots, isOlder: named == nil, sequence, for: client)
+        self?.beginExport(of: group, owning: slots, sequence, for: client)
       }
     }
     client.wait(for: .shard(sequence: sequence, onReply: onReply))
@@ -137,12 +136,12 @@ final class ShardExports: Feature {
   }
 
   private func beginExport(
-    of group: UInt32, owning slots: Range<Int>, isOlder: Bool, _ sequence: UInt64,
+    of group: UInt32, owning slots: Range<Int>, _ sequence: UInt64,
     for client: ClientConnection
   ) {
     groups.insert(group, for: client.connection)
     complete(sequence, for: client, onReactorOf: group) {
-      $0.copy(group, owning: slots, isOlder: isOlder, for: $1)
+      $0.copy(group, owning: slots, for: $1)
     }
   }
 
@@ -203,7 +202,7 @@ final class ShardExports: Feature {
   // MARK: - On the shard's reactor
 
   private func copy(
-    _ group: UInt32, owning slots: Range<Int>, isOlder: Bool, for connection: ConnectionID
+    _ group: UInt32, owning slots: Range<Int>, for connection: ConnectionID
   )
     -> [UInt8]
   {
@@ -216,7 +215,7 @@ final class ShardExports: Feature {
       else {
         return reply.appendError(ClusterExport.layoutChanged)
       }
-      guard let copy = isOlder ? shard.copyForOlderReaders() : shard.copy() else {
+      guard let copy = shard.copy() else {
         return reply.appendError("TRYAGAIN another snapshot of the shard is being read")
       }
       exports[connection] = Export(copy: copy, lastUse: cluster.reactor.now)

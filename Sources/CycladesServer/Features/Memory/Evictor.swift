@@ -37,15 +37,12 @@ final class Evictor {
     var deadline: Instant?
     var chosenCount = 0
     var evictedCount = 0
-    var hasOldLeader = false
 
     init(_ groups: [UInt32]) { self.groups = groups }
   }
 
   /// Whether the leaders have already freed what this node's replicas are over the limit.
   private(set) var isSatisfied = false
-  /// Whether a shard is led by a node of 0.3.0 or earlier, which makes no offers.
-  private(set) var hasOldLeader = false
   /// When keys were last evicted, or none had to be.
   private(set) var progressAt = Instant(nanoseconds: 0)
 
@@ -82,7 +79,6 @@ final class Evictor {
       silent.formUnion(round.awaited)
       if !round.isWriting, let demand, write(round, demand) { return }
       self.round = nil
-      hasOldLeader = round.hasOldLeader
       if round.isWriting { wasAlone = 4 * round.evictedCount > 3 * round.chosenCount }
       if round.evictedCount == 0, demand != nil { nextRoundAt = now + Self.retryDelay }
     }
@@ -108,7 +104,6 @@ final class Evictor {
         guard $0 == .done else { return }
         silent.remove(group)
         round.offers[group] = EvictionOffer(decoding: $1)
-        if round.offers[group] == nil { round.hasOldLeader = true }
       }
     }
   }
@@ -138,7 +133,6 @@ final class Evictor {
     // Late offers must not count as its answers.
     let writes = Round(round.groups)
     writes.isWriting = true
-    writes.hasOldLeader = round.hasOldLeader
     writes.awaited = Set(chosen.map(\.0.key))
     writes.chosenCount = counts.reduce(0, +)
     self.round = writes

@@ -18,9 +18,6 @@ struct MemoryLimit {
   enum Shortage: UInt8 {
     case memory = 1
     case disk = 2
-    /// Over the limit. Leaders of 0.3.0 and earlier evict keys while a node reports this.
-    case evicting = 3
-    /// Release 0.2.0 takes this for no shortage, like a node that has stopped.
     case diskExhausted = 4
   }
 
@@ -50,8 +47,6 @@ struct MemoryLimit {
   private var leastExcess = 0
   /// What is left of the excess that the node had when the limit was set.
   private var inheritedExcess = Int.max / 4
-  /// Whether to report `Shortage.evicting`.
-  var needsOldLeaders = false
   private var others: [NodeID: Report] = [:]
   private var broadcastAt: Instant?
   private var measuredAt: Instant?
@@ -179,8 +174,7 @@ struct MemoryLimit {
     inheritedExcess = max(min(excess, inheritedExcess), 0)
     self.canEvict = canEvict
     mustEvict = excess >= 0 && canEvict
-    let asksOldLeaders = mustEvict && needsOldLeaders
-    own = excess >= 0 && !canEvict ? .memory : isDiskFull ? .disk : asksOldLeaders ? .evicting : nil
+    own = excess >= 0 && !canEvict ? .memory : isDiskFull ? .disk : nil
     if diskPressure == .exhausted { own = .diskExhausted }
     guard own != before || own != nil && now - (broadcastAt ?? now) >= Self.interval else {
       return nil

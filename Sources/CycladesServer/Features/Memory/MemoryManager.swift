@@ -249,7 +249,6 @@ final class MemoryManager: IterationFeature {
           policy: policy, usedBytes: used, limit: $0, isUrgent: state.value.isBeyondMargin)
       },
       sawEvictions: exchange(&sawEvictions, with: false))
-    state.value.needsOldLeaders = evictor.hasOldLeader
     let lags = isLagging && now - evictor.progressAt < Self.stuckDelay
     if let notice = lag.note(lags: lags, isOverrun: state.value.isOverrun, now: now) {
       cluster.host.remind(notice.rawSpan)

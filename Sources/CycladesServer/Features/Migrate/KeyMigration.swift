@@ -45,7 +45,7 @@ final class KeyMigration {
       }
     }
     let shards = Set(request.keys.map { cluster.table.shard(of: $0.rawSpan) })
-    guard shards.count == 1 || !shards.isEmpty && cluster.isOneKeyspace && client.port == .plain
+    guard shards.count == 1 || !shards.isEmpty && client.port == .plain
     else {
       return client.respond { shards.isEmpty ? $0.appendSimple("NOKEY") : Refusals.crossShard(&$0) }
     }
@@ -131,10 +131,7 @@ final class KeyMigration {
   private func submit(
     _ command: [UInt8], isLast: Bool = false, _ next: @escaping ([UInt8]) -> Void
   ) {
-    let name = names[0]
-    let destination: Destination =
-      cluster.isOneKeyspace ? .severalShards : .shard(UInt32(cluster.table.shard(of: name.rawSpan)))
-    cluster.write(command, to: destination) { [self] outcome, reply in
+    cluster.write(command, to: .severalShards) { [self] outcome, reply in
       if outcome == .done, !RESPReader.isError(reply.rawSpan) { return next(reply) }
       finish {
         if isLast {

@@ -86,14 +86,8 @@ final class ClusterQueries: Feature {
     lastNumber = cluster.reactor.wallClockMilliseconds << 20
   }
 
-  /// The other nodes that are connected and take queries.
-  var peers: [NodeID] {
-    guard let host else { return [] }
-    return host.connectedPeers.filter {
-      host.compatibility(of: $0)?.supportedVersion ?? 0
-        >= VersionGate.clusterQueries.version.rawValue
-    }
-  }
+  /// The other nodes that are connected.
+  var peers: [NodeID] { host?.connectedPeers ?? [] }
 
   /// The other nodes that a client's command concerns. On the cluster port there are none, because
   /// cluster clients ask each node themselves.

@@ -26,8 +26,7 @@ final class ScriptUploads {
     while uploads.count <= index { uploads.append(Upload()) }
     uploads[index].callCount += 1
     if now >= uploads[index].renewAt, uploads[index].callCount >= Self.callsMin,
-      source.count <= StoredScripts.sourceBytesMax,
-      cluster.hasReached(.storedScripts, in: .shard(group))
+      source.count <= StoredScripts.sourceBytesMax
     {
       uploads[index].renewAt = now + Self.validity / 2
       uploads[index].callCount = 0

@@ -4,9 +4,8 @@ import CycladesTransport
 
 /// Starts EVAL, EVALSHA and FCALL. Shards see only EVAL.
 ///
-/// From cluster version 3 a `ScriptContext` wraps the command, and holds each source that is called
-/// by name. Below it, a call by name is rewritten to one with the source. From version 4, a call
-/// outside a transaction carries only a digest once its shard has stored the source.
+/// A `ScriptContext` wraps the command, and holds each source that is called by name. A call outside a
+/// transaction carries only a digest once its shard has stored the source.
 ///
 /// Function libraries are in the cluster map, so every node has them.
 final class Scripts {
@@ -17,15 +16,12 @@ final class Scripts {
   private let admission: Admission
   private let access: AccessControl
   private let subscribers: SubscriberUpdates
-  private let parser: RequestParser
   private lazy var largeArgumentBytes = cluster.coordinator.largeArgumentBytes
   /// The buffer in which calls by digest are packed.
   private var wrapper = Reply()
   private var librarySources: [String: ScriptSource] = [:]
   /// Whether the cluster map was read since the start, or that was tried.
   private var hasReadMap: Bool
-  /// Whether the last try failed.
-  private var isMapUnreadable = false
 
   private static let eval = Command.all.first { $0.name == "eval" }!
   private static let readOnlyEval = Command.all.first { $0.name == "eval_ro" }!
@@ -43,22 +39,17 @@ final class Scripts {
     self.access = access
     window = SourceWindow(cluster)
     subscribers = SubscriberUpdates(cluster, pubSub: pubSub)
-    parser = cluster.configuration.makeParser()
     hasReadMap = cluster.rebalancer == nil
   }
 
   /// The cluster's function libraries; `nil` until this node has a cluster map.
   var libraries: FunctionLibraries? { cluster.map?.functions }
 
-  /// Whether scripts are sent with a `ScriptContext`.
-  var sendsContext: Bool { true }
-
   /// The error for a script that is refused whatever it does.
   func refusal(of source: RawSpan) -> String? {
     if !Script.isSupported { return Refusals.withoutScripts }
-    let (limit, text) =
-      sendsContext ? (ScriptBatch.sourceBytesMax, "16 MiB") : (256 << 10, "256 KiB")
-    return source.byteCount > limit ? "ERR the script is longer than the limit of \(text)" : nil
+    return source.byteCount > ScriptBatch.sourceBytesMax
+      ? "ERR the script is longer than the limit of 16 MiB" : nil
   }
 
   // MARK: - Starting
@@ -68,20 +59,17 @@ final class Scripts {
     -> Bool
   {
     if pausesForLookup(client, arguments) { return false }
-    if refusesWithoutMap(client) { return true }
     if let refusal = refusal(of: arguments[1]) {
       client.respond { $0.appendError(refusal) }
       return true
     }
     let call = ScriptCall(command: command, source: directory.add(arguments[1]).source)
-    return sendsContext
-      ? submit(call, arguments, for: client) : router.route(command, arguments, for: client)
+    return submit(call, arguments, for: client)
   }
 
   /// EVALSHA, FCALL and their read-only forms. Returns false if the command must wait.
   func evaluateByName(_ arguments: borrowing Arguments, for client: ClientConnection) -> Bool {
     if pausesForLookup(client, arguments) { return false }
-    if refusesWithoutMap(client) { return true }
     let call: ScriptCall
     do throws(CommandError) {
       call = try resolve(arguments)
@@ -89,21 +77,7 @@ final class Scripts {
       client.respond { $0.append(error, Command.named(arguments[0])!, arguments) }
       return true
     }
-    if sendsContext { return submit(call, arguments, for: client) }
-    return withSource(call, arguments, for: client) { router.route($0, $1, for: client) }
-  }
-
-  /// Whether this node's copy of the map may be too old to show that the cluster has version 5.
-  private var doubtsVersion: Bool {
-    !cluster.hasTransactions && cluster.isOneKeyspace && cluster.rebalancer != nil
-  }
-
-  /// Refuses a script on a node that could not read the cluster map, if it might run by the rules of an
-  /// old cluster version. Returns whether it did.
-  func refusesWithoutMap(_ client: ClientConnection) -> Bool {
-    guard !sendsContext, doubtsVersion, isMapUnreadable || cluster.map == nil else { return false }
-    client.reject { Refusals.noLeader(&$0) }
-    return true
+    return submit(call, arguments, for: client)
   }
 
   private func submit(
@@ -115,7 +89,7 @@ final class Scripts {
     }
     // A shard that it leaves would log its arguments in vain.
     if !cluster.isUnsharded, client.port == .plain, hasLargeArgument(arguments),
-      cluster.table.shards.count > 1, cluster.version.has(.retainedCalls),
+      cluster.table.shards.count > 1,
       arguments.integer(2) == 0
         || cluster.coordinator.expectsSeveralShards(ofScript: source.digest) ?? !command
           .isReadOnly
@@ -191,7 +165,7 @@ final class Scripts {
       return (mayShare ? router.pipeline(to: destination, for: client, packed) : nil)
         ?? router.submit(kind, to: destination, for: client, packed)
     }
-    guard !calls.isEmpty, sendsContext else { return send(packed) }
+    guard !calls.isEmpty else { return send(packed) }
     if pausesForMessages(client, calls.needs, to: destination) { return nil }
     if window.pauses(client, byteCount: calls.sourceBytes, to: destination) { return nil }
     let sequence = send {
@@ -228,33 +202,12 @@ final class Scripts {
     return context
   }
 
-  /// Calls `body` with the EVAL that a call by name stands for, or responds with an error.
-  func withSource(
-    _ call: ScriptCall, _ arguments: borrowing Arguments, for client: ClientConnection,
-    _ body: (Command, borrowing Arguments) -> Bool
-  ) -> Bool {
-    var request = Reply()
-    request.appendArray(arguments.count)
-    request.appendBulk(call.command.name.uppercased())
-    let (code, function) = (call.source.bytes, call.function ?? [])
-    request.appendBulk(function.isEmpty ? code : FunctionLibrary.script(code, calling: function))
-    for index in 2..<arguments.count { request.appendBulk(arguments[index]) }
-    let bytes = request.bytes
-    guard case .request = parser.parse(bytes.rawSpan) else {
-      client.reject {
-        $0.appendError("ERR the script and its arguments exceed the size limit of a request")
-      }
-      return true
-    }
-    return body(call.command, parser.arguments(of: bytes.rawSpan))
-  }
-
   // MARK: - Names
 
   /// Pauses a script command while the cluster map is read, or other nodes are asked for its script.
   /// Returns whether it paused.
   func pausesForLookup(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
-    var needsMap = !hasReadMap || doubtsVersion
+    var needsMap = !hasReadMap
     var missing: [String] = []
     if Self.isFunctionCall(arguments) {
       if cluster.rebalancer != nil, libraries?.find(arguments.string(1)) == nil { needsMap = true }
@@ -265,9 +218,8 @@ final class Scripts {
       let next =
         missing.isEmpty ? done : { [directory, missing] in directory.lookUp(missing, done) }
       guard needsMap else { return next() }
-      cluster.readMap { [weak self] outcome in
+      cluster.refreshMap { [weak self] in
         self?.hasReadMap = true
-        self?.isMapUnreadable = outcome != .done
         next()
       }
     }

@@ -8,16 +8,16 @@ import Logging
 /// commits this node's patterns of `--keep-together`.
 final class TransactionUpkeep: Feature {
   private let cluster: ClusterView
-  private let gate: any WriteGate
+  private let gate: Admission
   private let recovery: TransactionRecovery
   private let patterns: [[UInt8]]
   private var isStopped = false
 
   /// The key of its hold among those of clients, whose IDs are lower.
-  private static let holdID = UInt64.max - 1
+  private static let holdID = UInt64.max
   private static let holdMax = Duration.seconds(5)
 
-  init(_ cluster: ClusterView, gate: any WriteGate) {
+  init(_ cluster: ClusterView, gate: Admission) {
     (self.cluster, self.gate) = (cluster, gate)
     recovery = TransactionRecovery(cluster.coordinator)
     patterns = cluster.configuration.keepTogether.map { Array($0.utf8) }

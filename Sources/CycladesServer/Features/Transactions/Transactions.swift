@@ -124,7 +124,7 @@ final class Transactions: Feature {
     _ own: Destination, in transaction: ClientTransaction, of client: ClientConnection
   ) -> Bool {
     if own != .severalShards, own == destination(of: transaction) ?? own { return true }
-    guard cluster.isOneKeyspace, client.port == .plain || !cluster.table.keptPatterns.isEmpty else {
+    guard client.port == .plain || !cluster.table.keptPatterns.isEmpty else {
       return false
     }
     transaction.crossesShards = true
@@ -138,10 +138,7 @@ final class Transactions: Feature {
     _ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
     for client: ClientConnection
   ) -> Bool {
-    if command.flags.contains(.script) {
-      if scripts.pausesForLookup(client, arguments) { return false }
-      if scripts.refusesWithoutMap(client) { return true }
-    }
+    if command.flags.contains(.script), scripts.pausesForLookup(client, arguments) { return false }
     guard fits(request.byteCount, for: client) else { return true }
     if clients.throttle.isEnabled, command.flags.contains(.denyOOM),
       transaction(of: client).byteCount + request.byteCount > admission.requestBytesMax
@@ -153,11 +150,6 @@ final class Transactions: Feature {
     if command.flags.contains(.script), command.scope != .server {
       guard admitsScript(command, arguments, for: client) else { return true }
     } else if command.flags.contains(.script), let call = resolve(arguments, for: client) {
-      guard scripts.sendsContext else {
-        return scripts.withSource(call, arguments, for: client) {
-          queue($0, $1, request, for: client)
-        }
-      }
       guard admits(call, arguments, for: client) else { return true }
       command = call.command
     }

@@ -97,7 +97,7 @@ final class ShardScaler: Feature {
   private func tick() {
     if isStopped { return }
     cluster.reactor.schedule(after: policy.interval) { [weak self] in self?.tick() }
-    guard let map = cluster.map, map.version.has(.automaticShards) else { return }
+    guard let map = cluster.map, map.version >= cluster.configuration.versionFloor else { return }
     merger.advance(map)
     guard map.layout?.isAutomatic == true else {
       if mustEnable { cluster.rebalancer?.submit("auto on \(cluster.mapGroup)") }

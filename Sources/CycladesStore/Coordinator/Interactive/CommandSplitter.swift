@@ -250,7 +250,7 @@ final class CommandSplitter {
         request.hasKeyPatterns
         ? owner(loans[0].key) : sizes.max { ($0.value, $0.key) < ($1.value, $1.key) }!.key
       let call = Call(kind: .combine, bytes: packed, loans: loans, values: values)
-      let isUnlogged = request.command?.isReadOnly == true && attempt.version.has(.unloggedLoans)
+      let isUnlogged = request.command?.isReadOnly == true
       guard
         let result = isUnlogged ? read(call, request, in: shard) : perform(call, request, in: shard)
       else { return nil }

@@ -42,7 +42,7 @@ final class InteractiveExecution {
     self.transaction = transaction
     sessionSlot = plan.sessionSlot
     attempt = OpenAttempt(transaction, home: Self.home(of: transaction, plan, host.table), host)
-    graph = CallGraph(retainsCalls: host.version.has(.retainedCalls))
+    graph = CallGraph(retainsCalls: true)
     copies = KeyCopies(attempt, graph)
     let program = transaction.program
     programs =

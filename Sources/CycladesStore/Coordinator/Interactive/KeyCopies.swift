@@ -136,7 +136,6 @@ final class KeyCopies {
 
   /// Fetches some pieces after a round of trials, the more the longer the script has taken.
   func extend(then done: @escaping () -> Void) {
-    guard attempt.version.has(.keyCopies) else { return done() }
     roundCount += 1
     for key in missed { missCounts[key, default: 0] += 1 }
     pending += missed.filter { missCounts[$0] == Self.missesMin }.sorted {

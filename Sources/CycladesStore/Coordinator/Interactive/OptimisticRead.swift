@@ -25,7 +25,7 @@ final class OptimisticRead {
 
   /// A script that may write is worth a try while there is no room for its log entries.
   static func admits(_ transaction: Transaction) -> Bool {
-    guard let host = transaction.coordinator.host, host.version.has(.unloggedLoans),
+    guard let host = transaction.coordinator.host,
       host.table.shards.count > 1
     else { return false }
     let (program, list) = (transaction.program, transaction.coordinator.list)

@@ -183,7 +183,7 @@ final class ProgramRun: CallRouter {
         reply(toBuiltIn: Self.time, [Array("time".utf8)], .v2)
       }
     let time = known.flatMap { $0.rawSpan.unsigned } ?? attempt.time * 1000
-    if attempt.version.has(.sharedScriptTime) { clock.start = time }
+    clock.start = time
     return time
   }
 }

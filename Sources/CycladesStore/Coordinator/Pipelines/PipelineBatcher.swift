@@ -71,7 +71,7 @@ final class PipelineBatcher {
     var program: TransactionProgram {
       TransactionProgram(
         form: .pipeline, pipeline: pipeline,
-        mayShareLocks: retries.coordinator.host?.version.has(.orderedWrites) == true)
+        mayShareLocks: true)
     }
   }
 

@@ -42,7 +42,7 @@ final class OpenGroups {
     if case .barred = transaction.place.membership.state { return false }
     let mode = transaction.mode
     return (mode == .interactive || !mode.usesCalls && transaction.place.membership.shardCount > 1)
-      && transaction.mayBeginWithCalls && transaction.retries.hasQueues
+      && transaction.mayBeginWithCalls
       && TransactionGroup.admits(transaction.program, transaction.coordinator.list)
   }
 

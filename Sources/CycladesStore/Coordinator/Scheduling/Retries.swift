@@ -55,7 +55,7 @@ final class Retries {
   convenience init(batchOf members: Retries, partOf whole: Retries? = nil) {
     self.init(members.coordinator, mayWait: false)
     if let whole { ticket.time = whole.ticket.time }
-    if hasQueues { laterDeadline = members.deadline }
+    laterDeadline = members.deadline
   }
 
   /// The same as `splits`, for shards that are silent.
@@ -67,12 +67,10 @@ final class Retries {
     }
   }
 
-  var hasQueues: Bool { coordinator.host?.version.has(.lockQueues) == true }
-
   /// Makes it the youngest, before its first step. After a wait within its coordinator, it would
   /// otherwise enter the shards' queues ahead of a transaction whose turn has already come.
   func resetAge() {
-    if hasQueues, let time = coordinator.host?.time { ticket.time = time }
+    if let time = coordinator.host?.time { ticket.time = time }
   }
 
   /// Whether it may share the attempts of another, whose timeout then applies.

@@ -114,7 +114,7 @@ final class TransactionScheduler {
     _ retries: Retries, after error: StepError, waitingFor needs: @escaping () -> [Int: LockNeed],
     _ attempt: @escaping () -> Void, timedOut: @escaping () -> Void
   ) {
-    let isQueued = retries.hasQueues && (error == .conflict || error == .stalled)
+    let isQueued = error == .conflict || error == .stalled
     if isQueued {
       hotKeys.note(retries.hotKeyCandidates, change: retries.isBatch ? HotKeys.scoreMax : 2)
     }
@@ -139,7 +139,7 @@ final class TransactionScheduler {
     -> [Int: LockNeed]?
   {
     let retries = transaction.retries
-    guard !retries.isBatch, retries.hasQueues, !retries.hasWatched else { return nil }
+    guard !retries.isBatch, !retries.hasWatched else { return nil }
     let needs = needs()
     guard needs.values.contains(where: { $0.footprint.whole != .unused }) else { return nil }
     retries.hasWatched = true

@@ -9,11 +9,9 @@ extension ServerTests {
   @Suite("Pops that wait")
   struct BlockingTests {
     private func withServer(
-      _ script: FakeHost.Script = .init(), version: ClusterVersion = .latest,
+      _ script: FakeHost.Script = .init(),
       _ body: (FakeServer) throws -> Void
     ) throws {
-      var script = script
-      script.version = version
       let server = try FakeServer(script)
       defer { server.stop() }
       try body(server)
@@ -225,9 +223,9 @@ extension ServerTests {
       }
     }
 
-    @Test("who waits longest pops first, one element each", arguments: [ClusterVersion.v2, .v3])
-    func order(version: ClusterVersion) throws {
-      try withServer(version: version) { server in
+    @Test("who waits longest pops first, one element each")
+    func order() throws {
+      try withServer { server in
         let pusher = try server.client()
         var waiters: [TestClient] = []
         for index in 0..<5 {
@@ -489,10 +487,9 @@ extension ServerTests {
     }
 
     @Test(
-      "who wants to pop from a value of another kind is told so, also behind others who wait",
-      arguments: [ClusterVersion.v2, .v3])
-    func wrongType(version: ClusterVersion) throws {
-      try withServer(version: version) { server in
+      "who wants to pop from a value of another kind is told so, also behind others who wait")
+    func wrongType() throws {
+      try withServer { server in
         let (first, second, other) = (
           try server.client(), try server.client(), try server.client()
         )
@@ -518,10 +515,9 @@ extension ServerTests {
     }
 
     @Test(
-      "what a pop took after its outcome was said to be unknown goes back to its place",
-      arguments: [ClusterVersion.v2, .v3])
-    func latePop(version: ClusterVersion) throws {
-      try withServer(FakeHost.Script(isLate: true), version: version) { server in
+      "what a pop took after its outcome was said to be unknown goes back to its place")
+    func latePop() throws {
+      try withServer(FakeHost.Script(isLate: true)) { server in
         let client = try server.client()
         #expect(try client.ask("RPUSH", "l", "x", "y").isError("UNKNOWNOUTCOME"))
         #expect(try client.ask("BLPOP", "l", "5").isError("UNKNOWNOUTCOME"))

@@ -42,13 +42,6 @@ struct CrossShardTests {
     expectNoLocks(cluster)
   }
 
-  @Test("they wait for the cluster version")
-  func oldVersion() throws {
-    let cluster = try VirtualCluster(version: .v4) { $0.shards = 4 }
-    defer { cluster.stop() }
-    #expect(cluster.client(of: 0).call("MSET a 1 b 2; RENAME a b").hasPrefix("+OK -CROSSSLOT"))
-  }
-
   @Test("a blocked client is woken by any of its shards")
   func blocking() throws {
     let cluster = try makeCluster()
@@ -67,22 +60,6 @@ struct CrossShardTests {
       #expect(waiter.awaitReplies() == reply)
     }
     #expect(writer.call("DBSIZE") == ":0")
-  }
-
-  @Test(
-    "at version 5 a script that misses a key is undone, and works once its keys are kept together",
-    .enabled(if: Script.isSupported))
-  func keepTogether() throws {
-    let cluster = try VirtualCluster(version: .v5) { ($0.shards, $0.spareShards) = (4, 0) }
-    defer { cluster.stop() }
-    let script = #"EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', 'q:{d}')" 1 q:{a}"#
-    let refusal = cluster.client(of: 0).call("MSET q:{a} 1 q:{d} 5; \(script); MGET q:{a} q:{d}")
-    #expect(refusal.contains("--keep-together") && refusal.hasSuffix(" 1 5"))
-    cluster.adjust = { ($0.shards, $0.spareShards, $0.keepTogether) = (4, 0, ["q:*"]) }
-    cluster.kill(2)
-    try cluster.start(2)
-    cluster.run(for: .seconds(2))
-    #expect(cluster.client(of: 0).call("\(script); MGET q:{a} q:{d}; DBSIZE") == ":6 2 6 :2")
   }
 
   @Test("a script across shards publishes once", .enabled(if: Script.isSupported))
