@@ -74,7 +74,7 @@ package struct BackupCoordinator: Sendable {
     let directory = try BackupDirectory.make(path)
     let first = BackupDirectory.fileName(0)
     do { Files.close(try Files.open("\(path)/\(first)", O_WRONLY | O_CREAT | O_EXCL)) } catch {
-      throw directory.has(first) ? directory.notEmpty : error
+      throw try directory.has(first) ? directory.notEmpty : error
     }
     return directory
   }
