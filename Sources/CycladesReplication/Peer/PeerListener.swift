@@ -1,5 +1,6 @@
 import CycladesPaxos
 import CycladesTransport
+import DequeModule
 import Logging
 
 /// Accepts the inbound connections of peers.
@@ -14,6 +15,10 @@ final class PeerListener: Endpoint, FrameViewer {
   private var outdated: Set<ConnectionID> = []
   /// The connections that are lanes for transfers.
   private var transferLanes: [ConnectionID: NodeID] = [:]
+  /// The last connections. Each holds an input block, so one that has sent no hello by the time it
+  /// leaves here is closed.
+  private var recent: Deque<ConnectionID> = []
+  private static let recentMax = 512
   /// Logs a refusal once, however often the peer retries.
   private var refusals = LogRateLimiter()
   private static let dropDelay = Duration.seconds(2)
@@ -64,12 +69,18 @@ final class PeerListener: Endpoint, FrameViewer {
 
   func opened(_ connection: ConnectionID) {
     peers[connection] = .some(nil)
+    recent.append(connection)
+    if recent.count > Self.recentMax { closeIfUnidentified(recent.removeFirst()) }
     host.reactor.schedule(after: PeerFrames.helloTimeout) { [weak self] in
-      guard let self, let known = peers[connection], known == nil, clients?.has(connection) != true,
-        !relay.has(connection)
-      else { return }
-      host.reactor.close(connection, flush: false)
+      self?.closeIfUnidentified(connection)
     }
+  }
+
+  private func closeIfUnidentified(_ connection: ConnectionID) {
+    guard let known = peers[connection], known == nil, clients?.has(connection) != true,
+      !relay.has(connection)
+    else { return }
+    host.reactor.close(connection, flush: false)
   }
 
   func received(_ connection: ConnectionID, frame: RawSpan) {
