@@ -20,6 +20,11 @@ struct KeysRequest: Codable {
         return answer(try? SmallBytes(encoding: state.states.keys(ofType: type, from: cursor)))
       }
       let after = cursor?.after
+      // Such a client has dropped the key from the cursor, and would get the first page for ever.
+      if cursor?.table == 0, after == nil {
+        let reason = "a client of Cyclades 0.4.0 cannot list this many keys; upgrade the client"
+        return answer(CallResult.failure(.unknownMethod, reason).encoded)
+      }
       runtime.reactor.offload("keys") { [type] in
         Result { try state.sortedKeys(ofType: type, after: after) }
       } done: { result in
