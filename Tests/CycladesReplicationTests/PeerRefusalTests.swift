@@ -17,10 +17,12 @@ struct PeerRefusalTests {
     switch flaw {
     case "another cluster":
       stranger.cluster = "another"
-      let error = await #expect(throws: ReplicationError.self) { [stranger] in
-        _ = try await Replica.start(stranger, logger: quietLogger()) { Counter() }
+      do {
+        try await Replica.start(stranger, logger: quietLogger()) { Counter() }.stop()
+        Issue.record("a founder has started beside a peer that rejects it")
+      } catch {
+        #expect("\(error)".contains("it belongs to another cluster"))
       }
-      #expect(error?.message.contains("it belongs to another cluster") == true)
       // A joining node founds nothing, so it may start.
       stranger.isJoining = true
     case "other founders": stranger.founders = [stranger.node]
