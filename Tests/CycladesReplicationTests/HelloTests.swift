@@ -82,6 +82,39 @@ struct HelloTests {
     for hello in others { #expect(decode(frame(hello)) == hello) }
   }
 
+  @Test("the hello that a server of 0.5.0 has sent is read, and written with the same bytes")
+  func lastRelease() {
+    let digits = """
+      a600000001010000eb330e0bcb21620b00000000071000010100000000000000
+      b131608d01000000000000000000000001000000000000000000000000000000
+      9349b1daf7e1fbde0100000000000000f41e6922c6d20c269f18077f97e9302a
+      01000000000000002a4fdf4f9e16f332c10c8a7fe93f9edb4b631b630e2275e9
+      0f003132372e302e302e313a3337383237343535363920333439353320313237
+      2e302e302e31
+      """.compactMap(\.hexDigitValue)
+    let bytes = stride(from: 0, to: digits.count, by: 2).map {
+      UInt8(digits[$0] * 16 + digits[$0 + 1])
+    }
+    let hello = PeerHello(
+      format: .legacy, sender: 1, address: "127.0.0.1:37827",
+      bootID: BootID(incarnation: 16_067_684_550_216_599_955, generation: 1, number: 2_371_891_633),
+      compatibility: Compatibility(supportedVersion: 7, requiredVersion: 1, architecture: .x86),
+      placement: 3_671_302_990_437_764_906, initialState: 1,
+      announcement: Array("45569 34953 127.0.0.1".utf8))
+    #expect(decode(bytes) == hello)
+    #expect(frame(hello) == bytes)
+  }
+
+  @Test("the legacy format has an app's parts after the announcement, each before its marker")
+  func legacyParts() {
+    let parts: [[UInt8]] = [
+      [10, 0], Array("[::1]:7200".utf8), [1, 2, 3],
+      [2, 0, 0, 0, 1, 0, 0, 0, 0x70, 0x11, 1, 0, 4, 0, 0, 0, 2], Array("APPE".utf8),
+      [99, 0, 0, 0, 0, 0, 0, 0], Array("APPS".utf8), [4, 0, 0, 0, 5], Array("APPA".utf8),
+    ]
+    #expect(full(.legacy).encoded(cluster: Self.cluster).body == Array(parts.joined()))
+  }
+
   @Test func theLargestHelloComesBack() {
     var hello = full(.tagged)
     hello.announcement = [UInt8](repeating: 7, count: PeerHello.announcementBytesMax)
