@@ -57,6 +57,7 @@ struct RecoveredState {
       }
       // This is a second read, and the disk may have lost the frame since it was verified.
       guard let header = try? WireHeader(verifying: frame.span, cluster: cluster) else {
+        try Files.requireReadable(segment.path)
         throw ReplicationError(
           .damagedLog,
           "\(segment.path) changed during recovery: check the disk and restart the node")
