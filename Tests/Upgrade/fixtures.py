@@ -5,7 +5,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from servers import Node, contents, functions, run, wait_for
+import killed
+from servers import Node, contents, functions, run, unpack, wait_for
 
 
 def expect_same(node, expected, what):
@@ -76,7 +77,7 @@ def main(binary):
     assert archives, "there are no fixtures"
     for archive in archives:
         with tempfile.TemporaryDirectory() as scratch:
-            run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", scratch)
+            unpack(archive, scratch)
             for shards in (1, 16):
                 check_folder(binary, Path(scratch), shards, archive.name.startswith("f7f63ae"))
             if Path(scratch, "shards-auto").exists():
@@ -84,6 +85,10 @@ def main(binary):
             check_backup(binary, Path(scratch))
             check_ledger(binary, Path(scratch))
         print(f"{archive.name}: data folders of 1 and 16 shards, a backup and a job ledger open whole.")
+        with tempfile.TemporaryDirectory() as scratch:
+            unpack(archive.parent / "Killed" / archive.name, scratch)
+            count = killed.check(binary, Path(scratch))
+        print(f"{archive.name}: three nodes that were killed under load have all {count} acknowledged writes.")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Nodes as real processes on loopback, and what a client can read of their data."""
 
+import contextlib
 import functools
 import json
 import os
@@ -21,6 +22,8 @@ def run(*command):
 class Node(harness.Node):
     """A node that runs one release after another. It is alone unless `members` is set."""
 
+    host, password = "127.0.0.1", None
+
     def __init__(self, data, *flags, number=1):
         super().__init__(harness.Processes(Path(data).parent), number, data)
         self.address = f"127.0.0.1:{self.plain}"
@@ -32,7 +35,7 @@ class Node(harness.Node):
     def client(self, database=0):
         """A client that never repeats a command by itself."""
         retry = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
-        return redis.Redis(host="127.0.0.1", port=self.plain, db=database, protocol=2, socket_timeout=20, retry=retry)
+        return redis.Redis(self.host, self.plain, database, self.password, protocol=2, socket_timeout=20, retry=retry)
 
     def ready(self):
         def answers():
@@ -55,6 +58,26 @@ class Node(harness.Node):
 
     def __exit__(self, *_):
         self.processes.close()
+
+
+@contextlib.contextmanager
+def cluster(folder, *flags, kind=Node):
+    """Three nodes that know each other, and are not started yet."""
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(kind(folder / f"node-{number}", *flags, number=number)) for number in (1, 2, 3)]
+        for node in nodes:
+            node.members = nodes
+        yield nodes
+
+
+def pack(folder, archive):
+    """Most bytes are zeros, which the tests need not unpack."""
+    run("find", folder, "-type", "f", "-size", "+0", "-exec", "fallocate", "--dig-holes", "{}", ";")
+    run("tar", "--create", "--xz", "--sparse", "--owner=0", "--group=0", "--file", archive, "--directory", folder, ".")
+
+
+def unpack(archive, folder):
+    run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", folder)
 
 
 def plain(reply):

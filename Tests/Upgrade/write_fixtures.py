@@ -8,7 +8,7 @@ from pathlib import Path
 
 import redis
 from harness import free_port
-from servers import Node, contents, run, wait_for, write_all_types
+from servers import Node, contents, pack, run, wait_for, write_all_types
 
 
 def dump_with_long_element(folder):
@@ -83,7 +83,7 @@ def main(binary, archive):
         write_automatic_folder(binary, Path(scratch))
         write_ledger(binary, Path(scratch))
         Path(scratch, "list.dump").write_bytes(payload)
-        run("tar", "--create", "-I", "xz -1", "--owner=0", "--group=0", "--file", archive, "--directory", scratch, ".")
+        pack(scratch, archive)
 
 
 if __name__ == "__main__":
