@@ -1,0 +1,1 @@
+../Upgrade/servers.py
