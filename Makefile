@@ -66,16 +66,16 @@ FUZZ_SECONDS ?= 600
 COMMANDS ?= 200000
 OPERATIONS ?= 1000000
 # The release whose public API must keep compiling.
-API_BASELINE ?= 35782ebf
-# The releases from which nodes must upgrade.
-RELEASES := f7f63ae c9e61bad 06f5d56c 35782ebf
+API_BASELINE ?= aa508085
+# The release from which nodes must upgrade one at a time. The data of all releases is in Tests/Fixtures.
+RELEASES := aa508085
 
 # These do not check durability, and on a disk they would mostly wait for fsync.
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := actors allocations app-backups app-chart applications backup bugs cart-page chart clients compile-benchmarks compile-parquet \
   crash-states crowd dependent deploys differential elasticity engines \
-  examples fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros medium-tests network nodes operating ports \
+  examples failed-reads fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros medium-tests network nodes operating ports \
   packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak swift-jobs tables \
   test-bench test-runner test-tooling tutorial upgrade-test vectors zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
@@ -408,12 +408,18 @@ fixtures: tools build ## Open each release's data files; check that results do n
 	"$(CYCLADES_PYTHON)" Tests/Upgrade/fixtures.py .build/release/cyclades
 	"$(CYCLADES_PYTHON)" Tests/Upgrade/machines.py .build/release/cyclades
 
+.PHONY: failed-reads
+failed-reads: tools build built-examples ## Fail each listing and read of a start, a restore and a job in turn; ARGS=--quick.
+	"$(CYCLADES_PYTHON)" Tests/Faults/failed_reads.py .build/release/cyclades $(EXAMPLES)/ActorWorker $(ARGS)
+
 .PHONY: upgrade-test
-upgrade-test: $(RELEASES:%=upgrade-%) ## Upgrade servers and actor nodes of each release under checked load.
+upgrade-test: $(RELEASES:%=upgrade-%) ## Upgrade servers and actor nodes of the last release under checked load, and give them a secret; needs root.
 
 .PHONY: $(RELEASES:%=upgrade-%) $(RELEASES:%=built-%)
 $(RELEASES:%=upgrade-%): upgrade-%: tools build built-examples built-%
-	Tests/Upgrade/run.sh .build/releases/$* .build/release/cyclades $(EXAMPLES)/ActorWorker
+	@.ci/setup namespaces
+	"$(CYCLADES_PYTHON)" Tests/Upgrade/rolling.py .build/releases/$*/cyclades .build/release/cyclades $(ARGS)
+	python3 Tests/Upgrade/rolling_actors.py .build/releases/$*/ActorWorker $(EXAMPLES)/ActorWorker
 
 $(RELEASES:%=built-%): built-%: setup
 	GLIBC_TUNABLES=$(MALLOC) Tests/Upgrade/build_release.sh $*

@@ -29,18 +29,9 @@ def rows(case, program):
     return [line for index, part in enumerate(parts) for line in part.read_bytes().splitlines()[header and index > 0 :]]
 
 
-def is_null_key_merged(case, old, new):
-    """In CSV, null and the empty string were two groups with the same key."""
-    return case.job == "groupby" and case.output == "csv" and case.is_stored and len(new) < len(old)
-
-
-def is_text_key_reordered(case, old, new):
-    """In CSV, a null key now sorts as the empty string that it is written as."""
-    return case.job == "groupby" and case.output == "csv" and case.is_stored and sorted(old) == sorted(new)
-
-
-# CHANGELOG.md has each of them. A job that the release refused may also succeed now.
-CORRECTIONS = [is_null_key_merged, is_text_key_reordered]
+# Functions of a case and both results, one for each correction since the last release that CHANGELOG.md lists.
+# A job that the release refused may also succeed now.
+CORRECTIONS = []
 
 
 class LastRelease(JobTest):

@@ -12,13 +12,11 @@ if [[ ! -x $folder/cyclades ]]; then
   mkdir -p "$folder/tree"
   git archive "$release" | tar --extract --skip-old-files --directory "$folder/tree"
   # `cyclades` is last, because it marks the folder as complete.
-  products=(cyclades)
-  if [[ -d $folder/tree/Examples/ActorWorker ]]; then products=(ActorWorker cyclades); fi
-  for product in "${products[@]}"; do
-    # Unoptimised, because the tests check compatibility and not speed. The variables put the examples into the
+  for product in ActorWorker cyclades; do
+    # Unoptimised, because the tests check compatibility and not speed. The variable puts the examples into the
     # release's package, so that both programs share one build of the libraries.
-    env -u CYCLADES_STRICT CYCLADES_EXAMPLES=1 CYCLADES_EXTRAS=examples SWIFT_DETERMINISTIC_HASHING=1 \
-      swift build --quiet --package-path "$folder/tree" -c release --product "$product" --traits Scripts \
+    env -u CYCLADES_STRICT CYCLADES_EXTRAS=examples SWIFT_DETERMINISTIC_HASHING=1 \
+      swift build --quiet --package-path "$folder/tree" -c release --product "$product" --traits HTTP,Scripts \
       -debug-info-format none -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo -Xswiftc -suppress-warnings
     mv "$folder/tree/.build/release/$product" "$folder"
   done

@@ -1,19 +1,48 @@
-"""Upgrades three nodes of release 0.2.0 or later one at a time, under checked transactions on large collections.
+"""Clients that check their own replies, through any node, while nodes restart."""
 
-Usage: collections_across_shards.py OLD_BINARY NEW_BINARY
-"""
-
-import contextlib
 import random
-import sys
-import tempfile
 import threading
 import time
-from pathlib import Path
 
 import redis
-from rolling import Cluster
-from servers import wait_for
+
+# Both releases must compute the same last bits, or the replicas diverge.
+SCRIPT = "redis.call('SET', KEYS[1], string.format('%.17g', math.sinh(ARGV[1])))"
+
+
+class Writer(threading.Thread):
+    """Counts in a key of its own through any node. Each reply must follow the last acknowledged one, and may
+    include only those increments whose outcome was unknown."""
+
+    def __init__(self, nodes, key):
+        super().__init__(daemon=True)
+        self.clients = [node.client() for node in nodes]
+        self.key = key
+        self.value = self.unknown = self.acknowledged = 0
+        self.faults = []
+        self.stopping = threading.Event()
+
+    def run(self):
+        while not self.stopping.is_set():
+            try:
+                self.check(random.choice(self.clients).incr(self.key) - 1)
+                self.value += 1
+                self.acknowledged += 1
+                self.check(int(random.choice(self.clients).get(self.key) or 0))
+                random.choice(self.clients).eval(SCRIPT, 1, f"{self.key}:{random.randrange(50)}", random.random())
+            except redis.RedisError as error:
+                self.unknown += "refused" not in str(error)
+                time.sleep(0.01)
+
+    def check(self, value):
+        if not self.value <= value <= self.value + self.unknown:
+            self.faults.append(f"{self.key} is {value} after {self.value}, with {self.unknown} unknown outcomes")
+        self.unknown -= value - self.value
+        self.value = value
+
+    def finish(self):
+        self.check(int(self.clients[0].get(self.key)))
+
 
 SIZE = 2000
 # Scripts get whole values from the other shard. Each moves one element, and counts that in KEYS[3].
@@ -51,6 +80,10 @@ class Mover(threading.Thread):
             else:
                 client.execute_command("SADD" if self.kind == "set" else "RPUSH", key, *half)
 
+    def start(self):
+        self.fill()
+        super().start()
+
     def run(self):
         while not self.stopping.is_set():
             try:
@@ -71,7 +104,7 @@ class Mover(threading.Thread):
         self.count = count
 
     def pipeline(self):
-        """An upgraded node runs these scripts and blocks in one batch, whose steps the older nodes apply."""
+        """A node runs these scripts and blocks in one batch."""
         first, second = (f"{key}:count" for key in self.keys)
         script = "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}"
         pipeline = random.choice(self.clients).pipeline(transaction=False)
@@ -97,79 +130,6 @@ class Mover(threading.Thread):
         if sorted([*first, *second]) != self.elements:
             self.faults.append(f"{self.kind}: {len(first)} and {len(second)} elements are not the {SIZE} given")
 
-
-def split_often(node, stopping):
-    """Automatic shards merge again when they are cold, so the layout keeps changing."""
-    while not stopping.is_set():
-        with contextlib.suppress(redis.RedisError):
-            if len(node.status()["shards"]) < 3:
-                node.client().execute_command("CYCLADES", "NODES", "SPLIT", 0)
-        stopping.wait(1)
-
-
-def write_snapshots(cluster):
-    """A replica that restarts from a snapshot has other leaves in its trees than the rest."""
-
-    def snapshots():
-        return [set(node.data.glob("snapshot-*[0-9]")) for node in cluster.nodes]
-
-    def fill():
-        for key in ("{a}filler", "{b}filler"):
-            cluster.nodes[0].client().set(key, bytes(1 << 20))
-        return all(len(now - then) >= 2 for now, then in zip(snapshots(), before, strict=True))
-
-    before = snapshots()
-    wait_for(fill, "snapshots", seconds=300)
-
-
-def upgrade(old, new, folder, shards):
-    with contextlib.ExitStack() as stack:
-        cluster = Cluster(folder, new, ["--shards", shards], stack)
-        first = cluster.nodes[0]
-        cluster.writers = [Mover(cluster.nodes, kind) for kind in MOVES]
-        for node in cluster.nodes:
-            node.start(old)
-        first.ready()
-        cluster.await_health()
-        version = first.status()["nodes"][0]["supportedVersion"]
-        wait_for(lambda: cluster.versions() == [version] * 3, f"cluster version {version}")
-        for mover in cluster.writers:
-            mover.fill()
-            mover.start()
-            stack.callback(mover.stopping.set)
-        if shards == "auto":
-            threading.Thread(target=split_often, args=(first, cluster.writers[0].stopping), daemon=True).start()
-            wait_for(lambda: len(first.status()["shards"]) > 1, "a split")
-        write_snapshots(cluster)
-
-        for node in cluster.nodes:
-            assert cluster.versions() == [version] * 3
-            cluster.replace(node, new)
-        latest = first.status()["nodes"][0]["supportedVersion"]
-        wait_for(lambda: cluster.versions() == [latest] * 3, f"cluster version {latest}")
-        # The audits have resumed, and must find nothing after further restarts.
-        write_snapshots(cluster)
-        for node in cluster.nodes:
-            cluster.replace(node, new)
-
-        for mover in cluster.writers:
-            assert mover.is_alive()
-            mover.stopping.set()
-            mover.join()
-            mover.move()
-            mover.check()
-            assert not mover.faults, mover.faults
-        for node in cluster.nodes:
-            cluster.stop(node)
-        return sum(mover.count for mover in cluster.writers)
-
-
-def main(old, new):
-    for shards in ("16", "auto"):
-        with tempfile.TemporaryDirectory() as scratch:
-            count = upgrade(old, new, Path(scratch), shards)
-        print(f"--shards {shards}: upgraded under {count} moves between collections; none lost, no replica diverged.")
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+    def finish(self):
+        self.move()
+        self.check()

@@ -1,0 +1,1 @@
+../Actors/processes.py
