@@ -10,8 +10,10 @@ struct Version6StepTests {
   private final class Host: TransactionHost {
     let table = SlotTable(foundingCount: 4)
     let replicas = (0..<4).map { _ in [StoreShard(seed: 1), StoreShard(seed: 1)] }
-    let (time, now) = (UInt64(1_700_000_000_000), Instant(nanoseconds: 1))
-    let (version, node) = (ClusterVersion.floor, UInt32(1))
+    let time: UInt64 = 1_700_000_000_000
+    let now = Instant(nanoseconds: 1)
+    let version = ClusterVersion.floor
+    let node: UInt32 = 1
     var replies: [() -> Void] = []
     var kinds: Set<Version6Kind> = []
     private var slot: UInt64 = 0
@@ -32,7 +34,8 @@ struct Version6StepTests {
         replicas[shard][0].apply(step.rawSpan, context, reply: &reply)
         replicas[shard][1].apply(old.rawSpan, context, reply: &oldReply)
         let bytes = oldReply.bytes
-        if old != step { #expect(StepResult(decoding: bytes.rawSpan)?.slot == slot) }
+        let result = StepResult(decoding: bytes.rawSpan)
+        if old != step { #expect(result?.slot == slot) }
       } else {
         replicas[shard][0].read(step.rawSpan, context, reply: &reply)
       }

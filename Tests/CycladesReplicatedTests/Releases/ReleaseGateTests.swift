@@ -19,7 +19,8 @@ extension ShardWorld {
 }
 
 @Suite(.serialized) struct ReleaseGateTests {
-  private let (current, next) = (AppSettings.runsVersion, AppSettings.runsVersion + 1)
+  private let current = AppSettings.runsVersion
+  private let next = AppSettings.runsVersion + 1
 
   private func makeCluster(founders: [NodeID] = [1, 2, 3], foundingWait: Duration? = nil) throws
     -> ShardWorld
