@@ -7,7 +7,8 @@ import Testing
 
 @Suite("Edits of the users file against ACL commands")
 struct FileEditsTests {
-  private let (old, new) = (UserRules(password: "old"), UserRules(password: "new"))
+  private let old = UserRules(password: "old")
+  private let new = UserRules(password: "new")
 
   private func stored(_ changes: [StoredUsers.Change]) -> StoredUsers {
     var (map, reply) = (ClusterMap(founders: [1], shardCount: 1), Reply())
