@@ -95,9 +95,8 @@ extension ServerTests {
       // With a lower limit there is much to go at first.
       limit.limit = 64 << 20
       #expect([129, 80, 81, 82].map(waits) == [false, false, false, true])
-      limit.needsOldLeaders = true
       let notices = [true, false].map { limit.measure(65 << 20, canEvict: $0, now: now) }
-      #expect(notices == [[0x4d, 3, MemoryPolicy.volatileTTL.number], [0x4d, 1]])
+      #expect(notices == [nil, [0x4d, 1]])
       #expect(limit.refusesCommands)
     }
 

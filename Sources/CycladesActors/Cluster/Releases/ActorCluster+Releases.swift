@@ -21,7 +21,7 @@ extension ActorCluster {
     var reader = ReleaseReader(types, options)
     reader.runsIndexes = true
     var (count, messages, seenTypes) = (0, [String](), Set<String>())
-    func note(_ problem: ReleaseProblem?) {
+    let note = { (problem: ReleaseProblem?) in
       guard let problem else { return }
       count += 1
       if messages.count < AppStatus.Actors.rowsMax { messages.append(problem.message) }

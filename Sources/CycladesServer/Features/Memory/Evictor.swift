@@ -121,7 +121,7 @@ final class Evictor {
       return false
     }
     // A shard that has not answered may have far colder keys.
-    guard round.offers.count == round.groups.count || round.hasOldLeader || demand.isUrgent else {
+    guard round.offers.count == round.groups.count || demand.isUrgent else {
       return false
     }
     let offers = round.offers.sorted { $0.key < $1.key }

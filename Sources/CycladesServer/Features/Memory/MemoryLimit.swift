@@ -162,8 +162,8 @@ struct MemoryLimit {
   private static let shardsAtOnce = 32
   private static let measureInterval = Duration.milliseconds(20)
 
-  /// Records the memory in use, and returns the notice to broadcast, if any: the `NoticeKind`, the
-  /// shortage or 0, and the policy if old leaders must evict.
+  /// Records the memory in use, and returns the notice to broadcast, if any: the `NoticeKind`, and
+  /// the shortage or 0.
   mutating func measure(_ used: Int, canEvict: Bool = false, now: Instant) -> [UInt8]? {
     if !others.isEmpty { others = others.filter { now - $0.value.time < Self.validity } }
     measuredAt = now
@@ -180,13 +180,12 @@ struct MemoryLimit {
       return nil
     }
     broadcastAt = now
-    let notice = [NoticeKind.memory.rawValue, own?.rawValue ?? 0]
-    return asksOldLeaders ? notice + [policy.number] : notice
+    return [NoticeKind.memory.rawValue, own?.rawValue ?? 0]
   }
 
   /// Records the shortage that another node has broadcast.
   mutating func receive(_ notice: RawSpan, from node: NodeID, now: Instant) {
-    guard (2...3).contains(notice.byteCount) else { return }
+    guard notice.byteCount == 2 else { return }
     let shortage = Shortage(rawValue: notice.byte(at: 1))
     others[node] = shortage.map { Report(shortage: $0, time: now) }
     disks.note(
