@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import Testing

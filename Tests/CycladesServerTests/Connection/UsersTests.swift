@@ -137,7 +137,7 @@ extension ServerTests {
         user default on nopass ~* &* +@all
         user bound on >pw ~a* &* +@all
         """)
-      let server = try FakeServer(.init(version: .latest)) { $0.usersFile = file.path }
+      let server = try FakeServer(.init()) { $0.usersFile = file.path }
       defer { server.stop() }
       let client = try server.client()
       #expect(try client.ask("SET", "secret", "x") == .ok)
@@ -171,7 +171,7 @@ extension ServerTests {
         user quiet on >pw ~* &other +@all
         user mute on >pw ~* &* +@all -publish
         """)
-      let server = try FakeServer(.init(version: .latest)) { $0.usersFile = file.path }
+      let server = try FakeServer(.init()) { $0.usersFile = file.path }
       defer { server.stop() }
       let client = try server.client()
       func publish() throws -> Value {
