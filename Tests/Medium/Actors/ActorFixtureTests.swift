@@ -59,16 +59,22 @@ import Testing
   func runsAndIndexesSurvive(release: String, source: Source) async throws {
     let states = (0..<FixtureMember.count).map { FixtureMember.state(of: $0) }
     let byScore = states.indices.filter { states[$0] != nil }
-      .sorted { states[$0]!.score < states[$1]!.score }
+      .sorted { states[$0]!.score < states[$1]!.score }.map { "\($0)" }
     try await openTwice("members", of: release, FixtureMember.options, from: source) { cluster, _ in
       for (number, state) in states.enumerated() {
-        #expect(try await cluster.actor(FixtureMember.self, "\(number)").read() == state ?? .init())
+        let found = try await cluster.actor(FixtureMember.self, "\(number)").read()
+        let expected = state ?? FixtureMember.State()
+        #expect(found == expected)
       }
-      let ordered = cluster.keys(orderedBy: FixtureMember.score)
-      #expect(try await ordered.reduce(into: []) { $0.append($1) } == byScore.map(String.init))
+      var ordered: [String] = []
+      for try await key in cluster.keys(orderedBy: FixtureMember.score) { ordered.append(key) }
+      #expect(ordered == byScore)
       for (email, owners) in ["-3@example.com": ["3"], "3@example.com": [], "10@example.com": []] {
-        let keys = cluster.keys(where: FixtureMember.email, is: email)
-        #expect(try await keys.reduce(into: []) { $0.append($1) } == owners)
+        var keys: [String] = []
+        for try await key in cluster.keys(where: FixtureMember.email, is: email) {
+          keys.append(key)
+        }
+        #expect(keys == owners)
       }
       let error = await #expect(throws: ActorError.self) {
         try await cluster.actor(FixtureMember.self, "new").write(.init(email: "1@example.com"))
@@ -105,7 +111,8 @@ import Testing
     var backup = source == .folders ? nil : "\(folder)/\(name)/backup"
     if source == .archive {
       let archive = "\(folder)/\(name)/archive"
-      #expect(try await ActorCluster.checkArchive(archive).count == 1)
+      let ranges = try await ActorCluster.checkArchive(archive)
+      #expect(ranges.count == 1)
       try await ActorCluster.makeBackup(from: archive, at: nil, to: "\(folder)/made")
       backup = "\(folder)/made"
     }
