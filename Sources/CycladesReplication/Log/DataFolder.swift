@@ -195,7 +195,7 @@ final class DataFolder {
     try Files.makeFolder(path)
     if configuration.app != nil { try FolderKind(configuration).check(path) }
     let names = try Files.names(in: path)
-    outvotedMarkers = Set(names.filter { $0.hasPrefix(OutvotedMarker.prefix) })
+    outvotedMarkers = Set(names.filter { $0.hasPrefix("outvoted-") })
     let known: Set = [Superblock.name, Superblock.name + ".new", "lock"]
     let isKnown = names.contains(Superblock.name)
     if !isKnown && !names.allSatisfy({ known.contains($0) }) {
