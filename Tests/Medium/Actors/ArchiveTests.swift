@@ -25,7 +25,8 @@ import Testing
       try await waitUntil {
         (try? await ActorCluster.checkArchive(archive))?.last?.upperBound ?? now > now + 1
       }
-      return try await ActorCluster.checkArchive(archive).last!.upperBound
+      let ranges = try await ActorCluster.checkArchive(archive)
+      return ranges.last!.upperBound
     }
     func backUp(at time: Date?) async throws -> String {
       let folder = "\(nodes.folder)/\(UUID())"
