@@ -62,12 +62,12 @@ struct IncarnationTests {
 
   @Test("it does so without a leader too, and then helps to elect one")
   func staleRecordWithoutLeader() throws {
-    let trio = try Trio(World.Options(seed: 1, hosts: 3), isFounded: false)
+    let trio = try Trio(World.Options(seed: 1, hosts: 3), isFounded: false, foundingWait: .zero)
     for other in 0..<2 { trio.world.block(from: other, to: 2, true) }
     try trio.run(for: .seconds(3))
     trio.submit()
     try trio.run(for: .seconds(1))
-    try #require(trio.hosts[2].groups[0].commit == 0)
+    try #require(trio.times.count == 1 && trio.hosts[2].groups[0].commit == 0)
     trio.hosts[0].stop()
     try misremember(2, at: 2, trio)
     for other in 0..<2 { trio.world.block(from: other, to: 2, false) }

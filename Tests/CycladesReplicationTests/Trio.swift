@@ -39,7 +39,7 @@ final class Trio: ReplicaHostDelegate {
   init(
     _ options: World.Options, groups: [[NodeID]] = [[1, 2, 3]], limits: HostLimits = HostLimits(),
     reactors count: Int = 1, logger: Logger = quietLogger(), isFounded: Bool = true,
-    plantedBug: HostBug? = nil,
+    foundingWait: Duration? = nil, plantedBug: HostBug? = nil,
     machine: @escaping (Reactor) -> any StateMachine = { _ in Counter() }
   ) throws {
     world = World(options)
@@ -57,6 +57,7 @@ final class Trio: ReplicaHostDelegate {
           GroupConfiguration(id: UInt32($0.offset), members: $0.element)
         })
       configuration.limits = limits
+      configuration.foundingWait = foundingWait
       configuration.plantedBug = plantedBug
       configuration.share = HostShare(count: count)
       return configuration
