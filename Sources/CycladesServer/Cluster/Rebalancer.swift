@@ -169,9 +169,9 @@ final class Rebalancer {
   }
 
   /// Logs once that this node is not a member yet. While the map has no quorum, the node serves
-  /// clients but gets no shards.
+  /// clients but gets no shards. The map lists a founder from the start, which waits for all others.
   private func logJoinWait() {
-    guard isFirstReactor, !isJoinWaitLogged,
+    guard isFirstReactor, !isJoinWaitLogged, map?.node(configuration.node.rawValue) == nil,
       startedAt.seconds(until: reactor.now) >= Self.joinWarningDelay
     else { return }
     isJoinWaitLogged = true

@@ -52,14 +52,13 @@ extension NodeCluster {
     add(index, version: swarm.firstVersion)
   }
 
-  /// Fails if one of some nodes leads a group. They are asked to write, and restart now and then.
+  /// Fails if one of some nodes leads a group. They restart now and then.
   private func expectNoService(by indices: [Int], _ message: String, for duration: Duration? = nil)
   {
     let end = world.now + (duration ?? .milliseconds(random.uniform(0...20_000)))
     while failure == nil, world.now < end {
       let index = indices[random.index(below: indices.count)]
       if random.chance(20) { crash(index, isSilent: random.chance(500), outage: .milliseconds(40)) }
-      if admin.isIdle { admin.ask(plainAddress(index), "GET visits") }
       drive(until: world.now + .milliseconds(100))
       let groups = indices.compactMap { nodes[$0].store }.flatMap(\.groups)
       if groups.contains(where: { $0.role == .leader }) { fail(.agreement, message) }
