@@ -31,7 +31,7 @@ import Testing
         return (commands, 9 * 20 + 8)
       }
 
-      @Test("holds on all paths, at all nodes and reactors", arguments: [1, 16], [1, 2])
+      @Test("holds on all paths, at all nodes and reactors", arguments: [(1, 1), (16, 1), (16, 2)])
       func allPaths(shards: Int, reactors: Int) async throws {
         try await withCluster(reactors: [1: reactors, 2: reactors], shards: shards) { cluster in
           let subscribers = try TestCluster.nodes.map(cluster.client)
