@@ -81,7 +81,8 @@ struct Version6StepTests {
       ["MSETNX", "a", "1", "b", "1"], ["DEL", "c", "d"],
     ] {
       let words = bytes(line)
-      coordinator.run(PackedCommand.pack(found(words[0])!, Array(words.dropFirst()), .v2)) {
+      let packed = PackedCommand.pack(found(words[0])!, Array(words.dropFirst()), .v2)
+      coordinator.run(line[0] == "EVAL" ? ScriptContext().wrap(packed) : packed) {
         replies.append(String(decoding: $0.completion.reply.dropLast(2), as: UTF8.self))
       }
       while !host.replies.isEmpty {

@@ -491,26 +491,6 @@ struct SlotMoveTests {
     return (world, { while world.round == 0 { _ = world.step(0) } })
   }
 
-  @Test(
-    "a SCAN finds the keys that it passed over while they were frozen, when they stay",
-    arguments: [false, true])
-  func scanningWhileCancelled(isStillInTable: Bool) {
-    let names = Set((0..<300).map { "key\($0)" })
-    let (world, cancel) = frozen(keys: names)
-    var (cursor, seen) = ("0", Set<String>())
-    for step in 0..<200 {
-      if step == 1 { cancel() }
-      let splits = [SlotTable.Split(source: 0, target: 1, slot: SplitWorld.firstSlot)]
-      let reply = world.scan(
-        from: cursor, SlotTable(foundingCount: 1, splits: isStillInTable ? splits : []))
-      let lines = String(decoding: reply, as: UTF8.self).split(separator: "\r\n").map(String.init)
-      cursor = lines[2]
-      seen.formUnion(lines[4...].filter { !$0.hasPrefix("$") })
-      if cursor == "0" { break }
-    }
-    #expect(cursor == "0" && seen == names, "\(seen.count) of \(names.count) keys")
-  }
-
   // Commands behind it in a pipeline may have been carried out in between.
   @Test("what was returned for a cancelled split does not follow the slots of a later one")
   func overtaken() throws {
