@@ -27,9 +27,9 @@ import Testing
     return bytes
   }
 
-  @Test mutating func format1HasOnlyPlainCollections() throws {
+  @Test mutating func wholeStatesAreStoredAsInFormat1() throws {
     let bytes = try StateCodec.codable().encode(["a": [1]])
-    let written = try commit(["a": [1]] as DurableDictionary<String, DurableArray<Int>>, .init())
+    let written = try commit(["a": [1]])
     #expect(written == bytes)
     var model = ["T": ["k": bytes]]
     var earlier = (states, model)

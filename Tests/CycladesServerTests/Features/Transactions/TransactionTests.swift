@@ -104,10 +104,7 @@ extension ServerTests {
     @Test("a command that cannot be queued makes EXEC refuse the whole")
     func aborted() throws {
       try withServer { server in
-        let wrong: [[String]] = [
-          ["NOSUCH"], ["GET"], ["WATCH", "a"], ["MULTI"], ["SET", "b", "1"], ["DBSIZE"],
-          ["MSET", "a", "1", "b", "2", "c", "3"],
-        ]
+        let wrong: [[String]] = [["NOSUCH"], ["GET"], ["WATCH", "a"], ["MULTI"]]
         for command in wrong {
           let client = try server.client()
           #expect(try client.ask("MULTI") == .ok)
@@ -131,7 +128,7 @@ extension ServerTests {
       }
     }
 
-    @Test("a command for all keys can be queued where there is one shard")
+    @Test("a command for all keys can be queued, but on the cluster port only with one shard")
     func everyShard() throws {
       for shards in [1, 4] {
         try withServer(configure: { $0.shards = shards }) { server in
@@ -140,27 +137,24 @@ extension ServerTests {
           try client.send(["MULTI"], ["FLUSHDB"], ["SET", "b", "1"], ["EXEC"], ["EXISTS", "a"])
           #expect(try client.read() == .ok)
           let answers = [try client.read(), try client.read(), try client.read()]
-          #expect(answers[1] == .simple("QUEUED"))
-          if shards == 1 {
-            #expect(answers[0] == .simple("QUEUED"))
-            #expect(answers[2] == .array([.ok, .ok]))
-          } else {
-            #expect(answers[0].text?.contains("all shards") == true)
-            #expect(answers[2].isError("EXECABORT"))
-          }
-          #expect(try client.read() == .integer(shards == 1 ? 0 : 1))
+          #expect(answers == [.simple("QUEUED"), .simple("QUEUED"), .array([.ok, .ok])])
+          #expect(try client.read() == .integer(0))
           let keys = Value.array([.bulk("b")])
-          for (command, answer) in [
-            (["DBSIZE"], .integer(1)), (["KEYS", "*"], keys),
-            (["SCAN", "0", "COUNT", "1"], .array([.bulk("0"), keys])), (["RANDOMKEY"], .bulk("b")),
-          ] as [([String], Value)] {
-            try client.send(["MULTI"], ["SET", "b", "1"], command, ["EXEC"])
-            for _ in 0..<2 { _ = try client.read() }
-            let queued = try client.read()
-            #expect(shards == 1 || queued.text?.contains("all shards") == true, "\(command)")
-            let answers = try client.read()
-            if shards == 1 { #expect(answers == .array([.ok, answer])) }
+          var cases: [([String], Value)] = [
+            (["DBSIZE"], .integer(1)), (["KEYS", "*"], keys), (["RANDOMKEY"], .bulk("b")),
+          ]
+          if shards == 1 {
+            cases.append((["SCAN", "0", "COUNT", "1"], .array([.bulk("0"), keys])))
           }
+          for (command, answer) in cases {
+            try client.send(["MULTI"], ["SET", "b", "1"], command, ["EXEC"])
+            for _ in 0..<3 { _ = try client.read() }
+            #expect(try client.read() == .array([.ok, answer]), "\(command)")
+          }
+          let other = try server.clusterClient()
+          #expect(try other.ask("MULTI") == .ok)
+          let isRefused = try other.ask("FLUSHDB").text?.contains("all shards") == true
+          #expect(isRefused == (shards > 1))
         }
       }
     }
@@ -237,10 +231,10 @@ extension ServerTests {
       }
     }
 
-    @Test("keys in another shard than those watched are refused")
+    @Test("the cluster port refuses to watch keys of several shards")
     func crossShard() throws {
       try withServer { server in
-        let client = try server.client()
+        let client = try server.clusterClient()
         #expect(try client.ask("WATCH", "a", "b", "c").isError("CROSSSLOT"))
         #expect(try client.ask("WATCH", "a") == .ok)
         #expect(try client.ask("WATCH", "b").isError("CROSSSLOT"))
