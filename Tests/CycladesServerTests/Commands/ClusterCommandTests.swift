@@ -104,7 +104,7 @@ extension ServerTests {
       }
     }
 
-    @Test("keys in several slots are refused on the cluster port and split on the plain one")
+    @Test("keys in several slots are refused on the cluster port and served on the plain one")
     func crossSlot() throws {
       let server = try FakeServer()
       defer { server.stop() }
@@ -118,7 +118,7 @@ extension ServerTests {
       #expect(try plain.ask("EXISTS", "a", "b", "nothing", "a") == .integer(3))
       #expect(try plain.ask("DBSIZE") == .integer(5))
       #expect(try plain.ask("DEL", "a", "b", "nothing") == .integer(2))
-      #expect(try plain.ask("MSETNX", "a", "1", "b", "2").isError("CROSSSLOT"))
+      #expect(try plain.ask("MSETNX", "a", "1", "b", "2") == .integer(1))
       #expect(try plain.ask("FLUSHALL") == .ok)
       #expect(try plain.ask("DBSIZE") == .integer(0))
     }

@@ -162,7 +162,7 @@ extension ServerTests {
       let client = try server.client()
       let failed = "-ERR CONFIG SET failed"
       let expected: KeyValuePairs<String, String> = [
-        "HELLO": #"["server", "redis", "version", "7.0.15""#,
+        "HELLO": #"["server", "redis", "version", "7.4.0""#,
         "WAITAOF 1 0 0": "[:1, :1]", "WAITAOF 2 0 0": "-ERR value is out of range",
         "WAITAOF 0 0 -1": "-ERR timeout is negative", "LOLWUT 5 6": "\"Cyclades ver.",
         "REPLICAOF no one": "+OK", "SLAVEOF host 1": "-ERR a node cannot",

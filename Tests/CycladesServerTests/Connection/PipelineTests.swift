@@ -170,12 +170,14 @@ extension ServerTests {
         (.unknown, "UNKNOWNOUTCOME"),
       ]
       for (outcome, code) in cases {
-        let server = try FakeServer(FakeHost.Script(outcome: outcome))
+        let server = try FakeServer(FakeHost.Script(outcome: outcome)) { $0.timeout = .seconds(1) }
         defer { server.stop() }
         let client = try server.client()
         #expect(try client.ask("SET", "a", "1").isError(code))
         #expect(try client.ask("GET", "a").isError(code))
-        #expect(try client.ask("MSET", "a", "1", "b", "2", "c", "3").isError(code))
+        // A transaction whose prepare is lost has certainly not been decided.
+        let across = try client.ask("MSET", "a", "1", "b", "2", "c", "3")
+        #expect(across.isError(outcome == .unknown ? "CLUSTERDOWN" : code))
         #expect(try client.ask("DBSIZE").isError(code))
         #expect(try client.ask("PING") == .simple("PONG"))
       }
@@ -198,13 +200,15 @@ extension ServerTests {
       #expect(try other.ask("PING") == .simple("PONG"))
     }
 
-    @Test("a write that half the shards refused has an unknown outcome")
+    @Test("a write that half the shards refused is not done, or on the cluster port unknown")
     func partlyRefused() throws {
       let server = try FakeServer(
-        FakeHost.Script(outcome: .notDone(.noLeader), groups: Set(0..<8)))
+        FakeHost.Script(outcome: .notDone(.noLeader), groups: Set(0..<8))
+      ) { $0.timeout = .seconds(1) }
       defer { server.stop() }
+      #expect(try server.clusterClient().ask("FLUSHALL").isError("UNKNOWNOUTCOME"))
       let client = try server.client()
-      #expect(try client.ask("FLUSHALL").isError("UNKNOWNOUTCOME"))
+      #expect(try client.ask("FLUSHALL").isError("CLUSTERDOWN"))
       #expect(try client.ask("DBSIZE").isError("CLUSTERDOWN"))
     }
 
