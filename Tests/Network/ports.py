@@ -99,20 +99,28 @@ class PortTest(unittest.TestCase):
             self.assertEqual(code, 1, output)
             self.assertIn(cause, output)
 
-    def check_founders(self, start):
-        """Node 1 founds its cluster only with a node 2 that has the secret."""
-        start(1, SECRET_FILE="right")
-        self.check_closed(PEER)
-        for variables in ({"INSECURE": 1}, {"SECRET_FILE": "wrong"}, {"SECRET_FILE": "wrong", "INSECURE": 1}):
-            stranger = start(2, **variables)
-            wait_for(lambda process=stranger: "secret" in process.log.read_text().partition("TLS failed")[2], "the cause")
-            time.sleep(2)
-            self.assertNotEqual(get("/readyz")[0], 200)
-            stranger.kill()
-            stranger.wait()
+    def check_peers(self, start):
+        """Node 1 has a quorum only with a node 2 that has the secret."""
+
+        def stop(node):
+            node.kill()
+            node.wait()
             wait_for(lambda: not open_ports(2), "the ports to close")
-        start(2, SECRET_FILE="right")
+
+        start(1, "first", SECRET_FILE="right")
+        second = start(2, "second", SECRET_FILE="right")
         wait_for(lambda: get("/readyz")[0] == 200, "the cluster")
+        self.check_closed(PEER)
+        stop(second)
+        wait_for(lambda: get("/readyz")[0] == 503, "the loss of the quorum")
+        for variables in ({"INSECURE": 1}, {"SECRET_FILE": "wrong"}, {"SECRET_FILE": "wrong", "INSECURE": 1}):
+            stranger = start(2, "second", **variables)
+            wait_for(lambda node=stranger: "secret" in node.log.read_text().partition("TLS failed")[2], "the cause")
+            time.sleep(2)
+            self.assertEqual(get("/readyz")[0], 503)
+            stop(stranger)
+        start(2, "second", SECRET_FILE="right")
+        wait_for(lambda: get("/readyz")[0] == 200, "the quorum")
 
     def check_http(self):
         for path in ("/livez", "/readyz"):
@@ -144,14 +152,14 @@ class PortTest(unittest.TestCase):
 
 
 class Server(PortTest):
-    def serve(self, machine, **variables):
+    def serve(self, machine, data, **variables):
         return self.start(
-            machine, CYCLADES, "serve", f"--id={machine}", f"--data=data{len(self.started)}", f"--peers={PEERS}",
+            machine, CYCLADES, "serve", f"--id={machine}", f"--data={data}", f"--peers={PEERS}",
             "--password-file=password", f"--http={host(machine)}:{HTTP}",
             *(f"--{name}={host(machine)}:{port}" for name, port in REDIS_PORTS.items()), **variables)
 
     def test_ports(self):
-        self.check_founders(self.serve)
+        self.check_peers(self.serve)
         self.assertEqual(open_ports(1), {PEER, HTTP, *REDIS_PORTS.values()})
         self.check_http()
         for name, port in REDIS_PORTS.items():
@@ -188,13 +196,13 @@ class Server(PortTest):
 
 
 class App(PortTest):
-    def node(self, machine, **variables):
+    def node(self, machine, data, **variables):
         return self.start(
             machine, ACTOR_WORKER, "node", "-", "-", "-", CLUSTER="bank", PEERS=PEERS, NODE=machine,
-            DATA=f"data{len(self.started)}", HTTP=f"{host(machine)}:{HTTP}", HTTP_PASSWORD_FILE="password", **variables)
+            DATA=data, HTTP=f"{host(machine)}:{HTTP}", HTTP_PASSWORD_FILE="password", **variables)
 
     def test_ports(self):
-        self.check_founders(self.node)
+        self.check_peers(self.node)
         self.assertEqual(open_ports(1), {PEER, HTTP})
         self.check_http()
         self.check_command("status", "--json", "--app=bank", f"--connect={host(1)}:{PEER}")
@@ -212,14 +220,14 @@ class App(PortTest):
 class Jobs(PortTest):
     cluster = f"--cluster={host(1)}:{JOBS}"
 
-    def node(self, machine, **variables):
+    def node(self, machine, data, **variables):
         return self.start(
-            machine, CYCLADES, "mapreduce", "node", f"--ledger=data{len(self.started)}", f"--node={machine}",
+            machine, CYCLADES, "mapreduce", "node", f"--ledger={data}", f"--node={machine}",
             f"--peers={PEERS}", f"--listen={host(machine)}:{JOBS}", f"--http={host(machine)}:{HTTP}",
             "--http-password-file=password", **variables)
 
     def test_ports(self):
-        self.check_founders(self.node)
+        self.check_peers(self.node)
         self.check_closed(JOBS)
         self.check_http()
         self.check_command("mapreduce", "list", self.cluster)
