@@ -172,14 +172,16 @@ class Server(PortTest):
         for name in ("plain", "listen"):
             self.check_command("status", "--json", f"--connect={host(1)}:{REDIS_PORTS[name]}")
         with redis.Redis(host(1), REDIS_PORTS["plain"], password=self.texts["password"]) as client:
-            self.seen += [str(client.info("everything")), str(client.config_get("*"))]
+            self.seen.append(str(client.info("everything")))
+            # As in Redis, CONFIG GET shows the password.
+            self.assertNotIn(self.texts["right"], str(client.config_get("*")))
             client.set("in:a", "tea")
             store = f"redis://{host(1)}:{REDIS_PORTS['plain']}"
             self.check_command("mapreduce", "wordcount", f"--input={store}/in:", f"--output={store}/out:")
             self.assertEqual(client.get("out:tea"), b"1")
 
     def test_open_addresses(self):
-        serve = [CYCLADES, "serve", "--id=1", "--data=data", "--listen=127.0.0.1:7001", "--password-file=password"]
+        serve = [CYCLADES, "serve", "--id=1", "--data=data", "--listen=127.0.0.1:7001", "--plain=127.0.0.1:6379"]
         self.check_refusal(*serve, f"--peers={PEERS}")
         self.check_refusal(*serve, f"--peers=1=127.0.0.1:{PEER}", f"--peer-listen=0.0.0.0:{PEER}")
 
