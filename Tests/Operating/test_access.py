@@ -35,7 +35,7 @@ def accepts(node, login):
     def attempt():
         node.check_running()
         reply = ask(node, login, "ACL", "WHOAMI")
-        if reply == login.split(":")[0]:
+        if reply == login.split(":")[0].encode():
             return "yes"
         return "no" if "invalid username-password" in reply else None
 

@@ -48,7 +48,7 @@ class ProtectedModeTest(NodeTest):
         for path in ("/", "/metrics", "/status.json"):
             wait_for(lambda path=path: self.status(path, host="127.0.0.1") == 200)
             self.assertEqual({self.status(path), self.status(path, "default:anything")}, {403})
-        self.assertRegex(get(OUTSIDE, self.http, "/")[1], f"{setting}.*(insecure|INSECURE)")
+        self.assertRegex(get(OUTSIDE, self.http, "/", tls=self.context)[1], f"{setting}.*(insecure|INSECURE)")
         for path in ("/livez", "/readyz", "/restartz"):
             wait_for(lambda path=path: self.status(path) == 200)
 
