@@ -31,10 +31,12 @@ package struct AppRestore: Sendable {
     _ host: HostConfiguration, reactor: ReactorConfiguration, logger: Logger,
     inquiry: (HostConfiguration) throws -> FoundingInquiry?
   ) async throws {
-    func mustJoin(as source: FoundingSource) async throws -> Bool {
+    // Inlined, it crashes the optimiser of Swift 6.3.
+    @inline(never) func mustJoin(as source: FoundingSource) async throws -> Bool {
       var host = host
       host.givenSource = source
-      return try await inquiry(host)?.ask(reactor: reactor, logger: logger).isJoining ?? false
+      guard let inquiry = try inquiry(host) else { return false }
+      return try await inquiry.ask(reactor: reactor, logger: logger).isJoining
     }
     guard host.foundingSource != .peers, try await !mustJoin(as: .peers) else {
       return Self.noteJoining(logger)
