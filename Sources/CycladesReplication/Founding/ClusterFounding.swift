@@ -47,9 +47,9 @@ final class ClusterFounding {
     // A folder that a backup has filled is not blank, but cannot have voted before it met a peer. One
     // that a recovery has rewritten goes on without its founders.
     let isRecovered = !stored.declaredLost.isEmpty || !stored.epochs.all.isEmpty
+    let hasMetPeers = !stored.peers.isEmpty || !stored.declaredLost.isEmpty
     let hasVoted =
-      !isBlank && (founders.count == 1 || !stored.peers.isEmpty)
-      && (isRecovered || !stored.awaitsFounding)
+      !isBlank && (founders.count == 1 || hasMetPeers) && (isRecovered || !stored.awaitsFounding)
     self.host = host
     self.logger = configuration.share.index == 0 ? logger : nil
     identity = ClusterIdentity(
