@@ -19,7 +19,9 @@ struct Version6StepTests {
     private var slot: UInt64 = 0
 
     func isReachable(_ shard: Int) -> Bool { true }
-    func schedule(after delay: Duration, _ body: @escaping () -> Void) {}
+    func schedule(after delay: Duration, _ body: @escaping () -> Void) {
+      if delay == .zero { replies.append(body) }
+    }
     func refreshTable(keeping patterns: [[UInt8]]) {}
 
     func submit(

@@ -171,7 +171,7 @@ def upgrade(old, new, folder, shards):
         after = contents(third)
         assert {key: after.get(key) for key in before} == before
         # Tools of the old release still work with the new cluster.
-        run(old, "backup", "--connect", first.address, login, "--output", folder / "backup")
+        run("env", f"CYCLADES_PASSWORD={PASSWORD}", old, "backup", "--connect", first.address, "--output", folder / "backup")
         run(old, "restore", "--check", "--input", folder / "backup")
         for node in nodes:
             rollout.stop(node)

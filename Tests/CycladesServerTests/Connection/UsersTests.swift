@@ -144,7 +144,7 @@ extension ServerTests {
       #expect(try client.ask("AUTH", "bound", "pw") == .ok)
       for command in ["EVAL", "EVAL_RO", "EVALQUIET", "EVALKEYS", "EVALKEYS_RO"] {
         let reply = try client.ask(command, "return redis.call('get', 'secret')", "1", "a{secret}")
-        #expect(reply.isError("ERR ACL failure in script"), "\(command): \(reply)")
+        #expect(reply.isError("ERR ACL failure in script:"), "\(command): \(reply)")
       }
     }
 
@@ -180,7 +180,7 @@ extension ServerTests {
       #expect(try publish() == .integer(0))
       for (index, name) in ["quiet", "mute"].enumerated() {
         #expect(try client.ask("AUTH", name, "pw") == .ok)
-        #expect(try publish().isError("ERR ACL failure in script"), "\(name)")
+        #expect(try publish().isError("ERR ACL failure in script:"), "\(name)")
         let count = try client.ask("EVAL", "return redis.call('incr', 'a')", "1", "a")
         #expect(count == .integer(index + 1))
       }

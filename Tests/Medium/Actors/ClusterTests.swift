@@ -14,10 +14,11 @@ extension ActorClusterTests {
     let nodes = try LoopbackNodes()
     try nodes.issueCertificates()
     var clusters: [ActorCluster] = []
-    for node: UInt32 in 1...3 { clusters.append(try await nodes.start(node)) }
+    for node: UInt32 in 1...2 { clusters.append(try await nodes.start(node, founders: 2)) }
     let carts = clusters.map { $0.actor(Cart.self, "a") }
     #expect(try await carts[0].add("tea") == 1)
-    await #expect(throws: ActorError.self) { try await carts[2].add("tea") }
+    let error = await #expect(throws: ReplicationError.self) { try await nodes.start(3) }
+    #expect(error?.message.contains("TLS failed") == true)
     #expect(try await carts[1].add("tea") == 2)
     for cluster in clusters { await cluster.stop() }
   }

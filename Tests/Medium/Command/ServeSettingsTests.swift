@@ -74,9 +74,11 @@ struct ServeSettingsTests {
       "tls-certificate": "n", "tls-key": "k",
       "tls-roots": "r",
       "tls-client-roots": "c", "cluster-state": "existing", "founding-wait": "1.5",
+      "secret-file": "s",
     ]
-    #expect(Set(values.keys) == ServeSettings.names)
-    let file = try ServeSettings.parse(values.flatMap { ["--\($0.key)", $0.value] })
+    #expect(Set(values.keys).union(["insecure"]) == ServeSettings.names)
+    let file = try ServeSettings.parse(
+      values.flatMap { ["--\($0.key)", $0.value] } + ["--insecure"])
     var settings = try ServeSettings.parse(["--id", "7", "--cluster", "mine"])
     settings.fill(from: file)
     #expect(settings.node.id == 7 && settings.membership.cluster == "mine")

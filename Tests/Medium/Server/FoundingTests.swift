@@ -75,7 +75,8 @@ extension ServerTests {
 
     @Test("a cluster serves once its last founder has started", arguments: [1, 16])
     func lateFounder(shards: Int) async throws {
-      let cluster = try TestCluster(timeout: .seconds(1), reactors: [1: 2, 3: 3])
+      let cluster = try TestCluster(
+        timeout: .seconds(1), reactors: shards == 1 ? [:] : [1: 2, 3: 3])
       cluster.shards = shards
       for node in [NodeID(1), 2] { try cluster.start(node) }
       #expect(try cluster.client(of: 1).ask("SET", "key", "early") != .ok)

@@ -136,7 +136,7 @@ struct CertificateTests {
           await run("status", at: "localhost"),
           await failure { _ = try await join.joinedCluster(silent) },
         ]
-        try #require(await run("status", at: "127.0.0.1") == "")
+        try #require(await run("status", at: "127.0.0.1").contains("IP address mismatch"))
         if name == "right" {
           try #require(messages == ["", ""])
         } else {

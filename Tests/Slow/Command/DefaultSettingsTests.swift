@@ -30,7 +30,7 @@ struct DefaultSettingsTests {
     let lines = try String(contentsOf: page, encoding: .utf8).split(separator: "\n")
     let row = try #require(lines.first { $0.hasPrefix("| `\(name)` |") })
     let word = row.split(separator: "|")[1].split(separator: " ")[0]
-    if ["none", "no", "a", "one"].contains(word) { return nil }
+    if ["none", "no", "a", "one"].contains(word) || word.hasPrefix("`$") { return nil }
     return Self.derived[name] ?? word.filter { $0 != "`" }
   }
 
