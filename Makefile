@@ -200,7 +200,8 @@ long-tests: built-all-tests ## Run Tests/Runner/nightly.txt, the job coordinator
 	  --filter '$(NIGHTLY_TESTS)' --filter ShapeTests --filter MapReduceTests.CoordinatorTests --skip '$(APP_SEEDS)'
 	CYCLADES_IO=epoll python3 Tests/Runner/run.py $(TEST_EXECUTABLE) --filter ServerTests/ClusterTests $(ARGS)
 
-APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls|rollouts|drains|storage|watches|indexes|archives)|$\
+APP_SEEDS := ActorSimulationTests/(transfers|repeatedCalls|rollouts|drains|storage|watches|indexes|archives|$\
+  handovers|replacements|oldLogs)|$\
   backupsUnderFaults|aMinorityStopsNothing|$\
   NightlyTests/(changesAreHonest|nodesJoinAndLeaveUnderFaults|nodesFoundJoinAndHeal)
 
@@ -663,7 +664,7 @@ built-nio: setup
 	$(NIO_BUILD) -c release -debug-info-format none
 	install -D .build/nio/release/transport-nio "$$($(SWIFT) build -c release --show-bin-path)/transport-nio"
 
-PROGRAMS := actor-backup bench-ring bench-transport cold-actors ladder large-state paxos-raw paxos-replica store-client \
+PROGRAMS := actor-backup actor-upkeep bench-ring bench-transport cold-actors ladder large-state paxos-raw paxos-replica store-client \
   store-latency table-jobs
 
 # `make bench` builds the programs of each part when it gets there, with PROGRAMS=NAMES.
@@ -690,11 +691,11 @@ built-ladder: setup $(LADDER_MACRO:%=built-%)
 	@$(call optimised,benchmarks $(LADDER_MACRO),ladder)
 
 .PHONY: bench
-ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping secret failover network paxos propose ring transport mapreduce tables swift-jobs),)
+ifneq ($(filter $(NAME),ladder store cache scaling client shards sizes scraping secret upkeep failover network paxos propose ring transport mapreduce tables swift-jobs),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build ## Measure beside peers; ARGS=quick stops after one screen. Or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, secret, failover, network, paxos, propose, ring, transport, mapreduce, tables or swift-jobs.
+bench: build ## Measure beside peers; ARGS=quick stops after one screen. Or ARGS=ladder, store, cache, scaling, client, shards, sizes, scraping, secret, upkeep, failover, network, paxos, propose, ring, transport, mapreduce, tables or swift-jobs.
 	@.ci/setup plots "$(TOOLS)/plots"
 	@.ci/setup valkey "$(TOOLS)/valkey" || echo 'warning: comparing with redis-server instead' >&2
 	@exec env $(BENCH) --prepare $(ARGS)
@@ -751,6 +752,12 @@ bench-scraping: build ## Measure what scraping every second and an open page cos
 bench-secret: build built-ladder ## Measure what the cluster's secret costs; ARGS="--baseline FOLDER" compares another build.
 	@.ci/setup redis
 	@$(BENCH_PYTHON) python3 Benchmarks/suite/secret_cost.py $(ARGS)
+
+.PHONY: bench-upkeep
+bench-upkeep: setup ## Measure how late actors' timers are, and the first lookup after a restore of a million actors, or ARGS.
+	@$(call optimised,benchmarks,actor-upkeep)
+	@folder=$$(mktemp -d .build/upkeep.XXXXXX); trap 'rm -rf "$$folder"' EXIT; \
+	  .build/release/actor-upkeep "$$folder" 17911 $(or $(ARGS),1000000)
 
 .PHONY: bench-shards
 bench-shards: build ## Measure ordered pipelines and transactions across shards; ARGS="--baseline OTHER_BINARY".

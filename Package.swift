@@ -452,6 +452,7 @@ if extras.contains("benchmarks") {
     module("Benchmarks/FastCodableMacro", ["CycladesState"], macro),
     module("Benchmarks/Measure"),
     program("Benchmarks/actor-backup", ["CycladesActors", logging]),
+    program("Benchmarks/actor-upkeep", ["CycladesActors", logging]),
     program("Benchmarks/cold-actors", ["CycladesActors", logging]),
     program("Benchmarks/bench-ring", ["CRivals", "Measure", "CycladesRing"]),
     program(

@@ -10,6 +10,7 @@ struct Failure: Error, CustomStringConvertible {
 
 distributed actor Customer: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["orders()"]
   static let pipelinesCalls = true
   struct State: Codable {
     var profile = ""

@@ -4,6 +4,7 @@ import Synchronization
 
 distributed actor Plain: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["score()"]
   var state = 0
 
   distributed func set(_ score: Int) { state = score }

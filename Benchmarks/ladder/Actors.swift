@@ -2,6 +2,7 @@ import CycladesActors
 
 distributed actor Counter: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["value()"]
   static let pipelinesCalls = true
   var state = 0
 
@@ -12,6 +13,7 @@ distributed actor Counter: DurableActor {
 /// Starts a call only when the previous one has committed.
 distributed actor SerialCounter: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["value()"]
   var state = 0
 
   distributed func add(_ amount: Int) -> Int { state.increase(by: amount) }
@@ -42,6 +44,7 @@ distributed actor PlainCart: DurableActor {
 /// A link in chains of messages. Its state counts those that it has received.
 distributed actor Relay: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["received()"]
   static let pipelinesCalls = true
   static let names = (0..<10_000).map { "user\($0)" }
   var state = 0

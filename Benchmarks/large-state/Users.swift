@@ -43,7 +43,7 @@ struct Users<Table: UserTable>: ReplicatedState, Codable {
   ///
   /// - `fill COUNT` adds users.
   /// - `write COUNT` begins to change one of them after another, with pauses of 1 ms.
-  /// - `watch` begins to hold each element of `states` for 100 ms.
+  /// - `watch` begins to hold each element of `throwingStates` for 100 ms.
   /// - `snapshot` takes one.
   /// - `end` stops writing and watching, and gives the longest write in seconds.
   /// - `term` gives the leader's fencing token.
@@ -59,7 +59,7 @@ struct Users<Table: UserTable>: ReplicatedState, Codable {
       case "write": writer = Task.detached { try await write(to: replica, userCount: count) }
       case "watch":
         watcher = Task.detached {
-          for await state in replica.states {
+          for try await state in replica.throwingStates {
             try? await Task.sleep(for: .milliseconds(100))
             withExtendedLifetime(state) {}
           }

@@ -4,6 +4,7 @@ import Foundation
 /// A state that soon leaves the memory, for Tests/Operating/test_actor_storage.py.
 distributed actor Document: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["check()"]
   var state = ""
 
   private var text: String { String(repeating: key + " ", count: 8000 / (key.utf8.count + 1)) }

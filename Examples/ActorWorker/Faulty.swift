@@ -5,6 +5,7 @@ import Foundation
 /// Crashes its process, for Tests/Actors/crashes.py.
 distributed actor Faulty: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["node()"]
   /// Traps after the second run.
   static let share = ActorIndex<Faulty, Int>("share") { 100 / ($0 - 2) }
   static let indexes: [any AnyActorIndex] =

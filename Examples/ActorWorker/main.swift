@@ -16,6 +16,7 @@ import Foundation
 /// Remembers every transfer and timer. Its version counts the runs that have changed it.
 distributed actor Account: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["read()"]
   struct State: Codable {
     var balance = 100
     var version = 0

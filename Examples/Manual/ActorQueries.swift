@@ -3,6 +3,7 @@ import Foundation
 
 distributed actor Lobby: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["latest()", "lines(from:)"]
   var state = DurableArray<String>()
 
   distributed func post(_ line: String) { state.append(line) }
@@ -34,6 +35,30 @@ distributed actor Competitor: DurableActor {
 
   distributed func setEmail(_ email: String) { state.email = email }
   distributed func add(_ points: Int) { state.score += points }
+}
+
+extension Competitor {
+  distributed func register(_ email: String) async throws -> Bool {
+    do { try await claim(Self.email, email) } catch let error as ActorError
+      where error.code == .duplicateValue
+    {
+      return false
+    }
+    state.email = email
+    return true
+  }
+}
+
+distributed actor Subscriber: DurableActor {
+  typealias ActorSystem = ActorCluster
+  static let oldEmail = ActorIndex<Subscriber, String>("email", unique: true) { $0 }
+  static let email = ActorIndex<Subscriber, String>("email-2", unique: true, replacing: oldEmail) {
+    $0?.lowercased()
+  }
+  static let indexes = [email]
+  var state: String?
+
+  distributed func setEmail(_ email: String) { state = email }
 }
 
 func findCompetitors(_ cluster: ActorCluster) async throws {

@@ -4,6 +4,7 @@ import Foundation
 
 distributed actor Contact: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["greeting()"]
   struct OldState: Codable { var name: String }
   struct State: Codable { var givenName = "", familyName = "" }
 
@@ -20,6 +21,21 @@ distributed actor Contact: DurableActor {
   }
 
   distributed func greeting() -> String { "Dear \(state.givenName)" }
+}
+
+distributed actor Gauge: DurableActor {
+  typealias ActorSystem = ActorCluster
+  struct State: Codable { var value = 0, unit: String? }
+
+  static let stateCodec = StateCodec<State>.codable()
+    .migrating(from: Int.self, untilAppVersion: 2) {
+      State(value: $0)
+    } back: {
+      $0.value
+    }
+  var state = State()
+
+  distributed func set(_ value: Int) { state.value = value }
 }
 
 func checkContacts(options: ActorOptions) async throws {

@@ -4,6 +4,7 @@ import CycladesActors
 
 distributed actor Room: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["latest()"]
   struct State: Codable {
     var posts = DurableDictionary<String, Int>()
     var lines = DurableArray<String>()

@@ -3,6 +3,7 @@ import Foundation
 
 distributed actor Account: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["balance()"]
   struct InsufficientFunds: Error, Codable {}
 
   /// The balance in cents. When a call returns, its change is on the disks of two nodes.

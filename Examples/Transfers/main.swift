@@ -5,6 +5,7 @@ struct InsufficientFunds: Error, Codable { var balance: Int }
 
 distributed actor Account: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["balance()"]
   /// The balance in cents. A new account starts with a gift.
   var state = 1000
 

@@ -95,7 +95,8 @@ public final class ActorSimulation: @unchecked Sendable {
     do {
       try ScratchFolder.with { folder in
         let nodes = try SimulatedNodes(
-          ActorTypes(actors), options, seed, folder: folder, backup: backup,
+          ActorTypes(actors, plantedBug: options.plantedBug), options, seed, folder: folder,
+          backup: backup,
           next: next.map {
             (try ActorTypes($0.actors, $0.options), $0.options.shrinkingMemory(seed: seed))
           },

@@ -44,6 +44,7 @@ final class FaultyShardAccess: ShardAccess {
 
   var lowestDeclaredVersion: Int? { base.lowestDeclaredVersion }
 
+  var usesLatestFormats: Bool { base.usesLatestFormats }
   var runStatus: RunStatus { base.runStatus }
   func runCounters(of shard: UInt32) -> RunCounters { base.runCounters(of: shard) }
   func isTransferring(shard: UInt32) -> Bool { base.isTransferring(shard: shard) }

@@ -62,7 +62,7 @@ final class SimulatedNodes {
     self.isPlanned = isPlanned
     rollout = next.map { Rollout(from: (types, options), to: $0) }
     restore = backup.map {
-      AppRestore(actorsFrom: $0, types: types.names, hasIndexes: types.hasIndexes, options)
+      AppRestore(actorsFrom: $0, types: types.names, options)
     }
     (self.types, self.options, self.folder) = (types, options, folder)
     world = World(.init(seed: seed, hosts: Self.hostCount))

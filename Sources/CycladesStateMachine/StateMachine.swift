@@ -102,8 +102,25 @@ public struct ApplyContext: Sendable {
   /// For a `ReplicatedState`: the app version that the log has reached, which is at most the one
   /// that this release declares. Otherwise 1.
   public var appVersion = 1
-  /// The entry's limit on the size of the state; see `BoundedMachine`.
-  package var stateBytesMax: UInt64 = 0
+  /// What the leader has set for the entry, which each kind of machine reads in its own way.
+  package var extra: UInt64 = 0
+  /// For a `BoundedMachine`: the entry's limit on the size of the state.
+  package var stateBytesMax: UInt64 {
+    get { extra }
+    set { extra = newValue }
+  }
+  /// For an app's machine: whether idempotency keys keep a digest of their command.
+  package var keepsCommandDigests: Bool { extra == Self.latestAppRules }
+
+  /// The `extra` of an app's entries from cluster version 9 on.
+  package static let latestAppRules: UInt64 = 9
+
+  /// For an app's machine that has no log.
+  package static func latest(time: UInt64) -> ApplyContext {
+    var context = ApplyContext(group: 0, slot: 0, time: time)
+    context.extra = latestAppRules
+    return context
+  }
 
   /// Creates a context. Applications need this only to test a state machine.
   public init(group: UInt32, slot: UInt64, time: UInt64) {

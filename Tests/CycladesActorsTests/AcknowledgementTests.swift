@@ -8,6 +8,7 @@ private let defaultConsent = Atomic(false)
 
 distributed actor Consent: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["get()"]
   var state = defaultConsent.load(ordering: .relaxed)
 
   distributed func get() -> Bool { state }
@@ -22,6 +23,14 @@ distributed actor ExplicitConsent: DurableActor {
 
   distributed func equals(_ value: Bool) -> Bool { state == value }
   distributed func decline() -> Bool { exchange(&state, with: false) }
+}
+
+/// Lists no reads, so a method that looks like one is not taken for it.
+distributed actor UnlistedConsent: DurableActor {
+  typealias ActorSystem = ActorCluster
+  var state = defaultConsent.load(ordering: .relaxed)
+
+  distributed func optOut() -> Bool { exchange(&state, with: false) }
 }
 
 distributed actor Invitation: DurableActor {
@@ -100,7 +109,7 @@ distributed actor Purse: DurableActor {
   }
 
   distributed func close(reopeningWith cents: Int?) throws -> Int {
-    try delete()
+    try deleteAndReset()
     if let cents { state = cents }
     return state
   }
@@ -125,7 +134,11 @@ private distributed actor PrivateResult: DurableActor {
 @Suite struct ActorAcknowledgementTests {
   @Test("a state that equals the initial value stays, and a read stores nothing")
   func initialValue() async throws {
-    let memory = try await InMemoryActors([Consent.self, ExplicitConsent.self, Invitation.self])
+    let memory = try await InMemoryActors([
+      Consent.self, ExplicitConsent.self, UnlistedConsent.self, Invitation.self,
+    ])
+    let unlisted = memory.cluster.actor(UnlistedConsent.self, "a")
+    _ = try await unlisted.optOut()
     let consents = ["a", "b", "read"].map { memory.cluster.actor(Consent.self, $0) }
     let explicit = ["a", "read"].map { memory.cluster.actor(ExplicitConsent.self, $0) }
     let invitation = memory.cluster.actor(Invitation.self, "a")
@@ -142,19 +155,24 @@ private distributed actor PrivateResult: DurableActor {
     for consent in consents { #expect(try await consent.get() == (consent.key == "read")) }
     for consent in explicit { #expect(try await consent.equals(consent.key == "read")) }
     #expect(try await invitation.token() == token)
+    #expect(try await unlisted.optOut() == false)
     await memory.cluster.stop()
   }
 
   @Test("a state that is set after a deletion stays, and the timers do not")
   func deletion() async throws {
     let memory = try await InMemoryActors([Purse.self])
-    let purses = ["a", "b", "c"].map { memory.cluster.actor(Purse.self, $0) }
+    let purses = ["a", "b", "c", "d"].map { memory.cluster.actor(Purse.self, $0) }
     for purse in purses { try await purse.open() }
-    #expect(try await purses[0].close(reopeningWith: nil) == 5)
+    #expect(try await purses[0].close(reopeningWith: nil) == 1000)
     #expect(try await purses[1].close(reopeningWith: 77) == 77)
     try await purses[2].freeze()
+    #expect(try await purses[3].close(reopeningWith: 5) == 5)
+    await memory.evictAll()
     await memory.advanceTime(by: .seconds(2))
-    for (purse, cents) in zip(purses, [1000, 77, 5]) { #expect(try await purse.balance() == cents) }
+    for (purse, cents) in zip(purses, [1000, 77, 5, 5]) {
+      #expect(try await purse.balance() == cents)
+    }
     await memory.cluster.stop()
   }
 

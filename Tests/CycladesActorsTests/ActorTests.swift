@@ -6,6 +6,7 @@ distributed actor Cart: DurableActor {
   struct Refused: Error, Codable, Equatable { var item: String }
   struct Opaque: Error {}
 
+  static let readOnlyMethods = ["items()"]
   var state: [String: Int] = [:]
   var runsSinceActivation = 0
 
@@ -50,7 +51,7 @@ distributed actor Cart: DurableActor {
   }
 
   distributed func fail() throws { throw Opaque() }
-  distributed func checkOut() throws { try delete() }
+  distributed func checkOut() throws { try deleteAndReset() }
 
   distributed func hang() async {
     state["hung"] = 1

@@ -34,8 +34,9 @@ distributed actor NumberList: DurableActor {
   }
 
   distributed func drain() throws -> [Int] {
-    try delete()
-    return state
+    let numbers = state
+    try deleteAndReset()
+    return numbers
   }
 
   distributed func stall(_ way: String) async throws {

@@ -36,7 +36,7 @@ extension LoopbackNodes {
         configuration, actors: [Till.self], options: nodes.options, restoringFrom: backup)
       let client = try await nodes.connect()
       for till in (0..<10).map({ client.till("\($0)") }) {
-        #expect(try await client.withIdempotencyKey("k") { try await till.sell("\(shards)") } == 1)
+        #expect(try await client.withIdempotencyKey("k") { try await till.sell("2") } == 1)
         #expect(try await till.receipts() == ["2"])
       }
       if backup == nil { try await client.backUp(to: folder + "/backup") }

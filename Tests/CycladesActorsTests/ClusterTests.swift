@@ -53,9 +53,7 @@ final class LoopbackNodes {
     configuration.logger.logLevel = .critical
     configuration.isJoining = node > founders
     configuration.reactors = node == 2 ? 2 : 1
-    var options = options
     configuration.tls = certificates[node]
-    if configuration.tls != nil, node == 3 { options.callTimeout = .seconds(2) }
     return try await ActorCluster.start(configuration, actors: actors, options: options)
   }
 }

@@ -16,8 +16,10 @@ import Testing
       #expect(try await buy("tea") == [1, 2, 1])
       await memory.evictAll()
       await memory.advanceTime(by: .seconds(59))
+      #expect(try await buy("tea") == [1, 2, 1])
+      await expectFailure(.keyReused) { try await buy("jam") }
       try await cluster.delete(Till.self, "b")
-      #expect(try await buy("jam") == [1, 2, 1])
+      await expectFailure(.erased, .done) { try await buy("tea") }
       #expect(try await cluster.tillKeys() == ["a"])
       await memory.advanceTime(by: .seconds(1))
       #expect(try await buy("oil") == [3, 4, 1])
@@ -124,6 +126,13 @@ struct RepeatedSales {
         return await group.reduce(into: Set<Int>()) { $0.insert($1) }
       }
       if receipts != [number] { throw Violation(message: "sale \(number) gave \(receipts)") }
+      let cluster = simulation.cluster
+      if till % 2 == 0, number > 1,
+        let receipt = try? await cluster.withIdempotencyKey(
+          "\(number)", { try await cluster.till("\(till)").sell("jam") })
+      {
+        throw Violation(message: "the key of sale \(number) gave \(receipt) for other arguments")
+      }
       let keys = await persistently { try await $0.tillKeys() }
       if keys.count(where: { $0 == "\(till)" }) != 1 { throw Violation(message: "listed \(keys)") }
       if simulation.now > .seconds(8) { return await simulation.endFaults() }

@@ -13,11 +13,12 @@ struct PlayerCard: Codable, Equatable {
 distributed actor PlainPlayer: DurableActor {
   typealias ActorSystem = ActorCluster
   static let typeName = "Player"
+  static let readOnlyMethods = ["card()"]
   var state = PlayerCard()
 
   distributed func card() -> PlayerCard { state }
   distributed func set(_ card: PlayerCard) { state = card }
-  distributed func leave() throws { try delete() }
+  distributed func leave() throws { try deleteAndReset() }
 }
 
 distributed actor Player: DurableActor {
@@ -30,15 +31,17 @@ distributed actor Player: DurableActor {
   static let indexes: [any AnyActorIndex] = [email, score, ratio, joined, token]
   @TaskLocal static var isPipelined = false
   static var pipelinesCalls: Bool { isPipelined }
+  static let readOnlyMethods = ["card()"]
   var state = PlayerCard()
 
   distributed func card() -> PlayerCard { state }
   distributed func set(_ card: PlayerCard) { state = card }
-  distributed func leave() throws { try delete() }
+  distributed func leave() throws { try deleteAndReset() }
 }
 
 distributed actor Room: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["count()"]
   var state = DurableArray<String>()
 
   distributed func post(_ line: String) { state.append(line) }

@@ -30,7 +30,8 @@ struct StatusTests {
     #expect(actors.oldestMailboxes.map(\.key) == (1...10).map { "\($0)" })
     #expect(actors.oldestMailboxes[0].ageMilliseconds == 120_000)
     #expect(actors.oldestMailboxes.allSatisfy { $0.isFailing && $0.method == "refuse()" })
-    #expect(status.problems.count == 1 && memory.cluster.isReady)
+    #expect(status.problems.count == 2 && memory.cluster.isReady)
+    #expect(status.problems.first?.text.contains("refuse() of Clogged(\"1\")") == true)
     await memory.cluster.stop()
     #expect(!memory.cluster.isReady)
   }

@@ -22,12 +22,13 @@ distributed actor Bookcase: DurableActor {
 
     var summary: String { "\(label) \(books) \(loans.sorted { $0.key < $1.key })" }
   }
+  static let readOnlyMethods = ["summary()"]
   var state = State()
 
   /// Returns the state before the step.
   distributed func change(_ step: Int, _ number: Int) throws -> String {
     let before = state.summary
-    if step < 0 { try delete() } else { state.apply(step, number) }
+    if step < 0 { try deleteAndReset() } else { state.apply(step, number) }
     return before
   }
 
@@ -63,22 +64,30 @@ final class StorageSimulation: @unchecked Sendable {
   }
 
   private func call(as caller: Int, _ simulation: ActorSimulation) async {
-    var past: [(id: String, key: String, step: Int, reply: String)] = []
+    var past: [(id: String, key: String, step: Int, number: Int, reply: String)] = []
     for number in 0... {
       if violation != nil || simulation.now > .seconds(10) { return }
       await simulation.sleep(for: .milliseconds(simulation.random(in: 1..<60)))
       if !past.isEmpty, simulation.random(in: 0..<5) == 0 {
         let old = past[simulation.random(in: past.indices)]
-        let reply = await change(old.key, old.step, 0, id: old.id, simulation)
-        expect(reply, old.reply, "\(old.id) again")
+        let isSame = old.reply == "erased" || simulation.random(in: 0..<4) > 0
+        let reply = await change(
+          old.key, old.step, isSame ? old.number : -1, id: old.id, simulation)
+        expect(reply, isSame ? old.reply : "keyReused", "\(old.id) again")
         continue
       }
       let key = "\(caller)/\(simulation.random(in: 0..<Self.keysPerCaller))"
       let (id, step) = ("\(caller) \(number)", simulation.random(in: -2..<10))
       let reply = await change(key, step, number, id: id, simulation)
-      expect(reply, (model[key] ?? .init()).summary, "\(id) on \(key)")
+      // A deletion that had to be repeated has erased its own result.
+      if step >= 0 || reply != "erased" {
+        expect(reply, (model[key] ?? .init()).summary, "\(id) on \(key)")
+      }
       if step < 0 { model[key] = nil } else { model[key, default: .init()].apply(step, number) }
-      past.append((id, key, step, reply))
+      past.append((id, key, step, number, reply))
+      for index in past.indices where step < 0 && past[index].key == key {
+        past[index].reply = "erased"
+      }
     }
   }
 
@@ -96,6 +105,8 @@ final class StorageSimulation: @unchecked Sendable {
         return try await cluster.withIdempotencyKey(id) {
           try await cluster.actor(Bookcase.self, key).change(step, number)
         }
+      } catch let error as ActorError where error.code == .erased || error.code == .keyReused {
+        return error.code.description
       } catch let error as ActorError where error.code != .coding && error.code != .damaged {
         await simulation.sleep(for: .milliseconds(50))
       } catch {

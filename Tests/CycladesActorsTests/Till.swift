@@ -9,6 +9,7 @@ distributed actor Till: DurableActor {
   }
   struct Empty: Error, Codable, Equatable {}
   static let pipelinesCalls = true
+  static let readOnlyMethods = ["receipts()"]
   var state = State()
 
   distributed func receipts() -> [String] { Array(state.receipts) }

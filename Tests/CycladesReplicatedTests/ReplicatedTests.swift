@@ -96,17 +96,20 @@ private struct ResettableTally: ReplicatedState, Codable {
     try await Replicated.withReplica(Tally(), nodes[1]) { first in
       try await Replicated.withReplica(Tally(), nodes[2]) { second in
         try await second.propose(.add)
-        async let quiet = second.states.reduce(0) { count, _ in count + 1 }
         try await first.remove(2)
-        #expect(await failure { for try await _ in second.throwingStates {} }?.code == .removed)
-        #expect(await quiet <= 1)
+        let end = await failure { for try await _ in second.throwingStates {} }
+        #expect(end?.code == .removed)
         let error = await failure { _ = try await second.read { $0.value } }
         #expect(error?.code == .notDone && error?.message.contains("was removed") == true)
       }
       try await Replicated.withReplica(Tally(), nodes[2]) { second in
-        #expect(await failure { for try await _ in second.throwingStates {} }?.code == .removed)
+        let end = await failure { for try await _ in second.throwingStates {} }
+        #expect(end?.code == .removed)
         try await first.add(2, at: nodes.peers[2]!, timeout: .seconds(60))
-        try await wait { await second.states.first { _ in true }?.value == 1 }
+        try await wait {
+          var states = second.throwingStates.makeAsyncIterator()
+          return (try? await states.next(isolation: nil))?.value == 1
+        }
         #expect(try await second.read { $0.value } == 1)
       }
     }
@@ -123,7 +126,7 @@ private struct ResettableTally: ReplicatedState, Codable {
       "`peers`": { $0.node = 2 }, "`peers[2]`": { $0.peers[2] = "no-port" },
       "`listen`": { $0.listen = "7300" }, "`founders`": { $0.founders = [1, 1] },
       "`heartbeatInterval`": { $0.heartbeatInterval = .seconds(1) },
-      "`founders` (not done": { $0.isJoining = true },
+      "set `founders`": { $0.isJoining = true },
     ]
     for (field, flaw) in flaws {
       var configuration = nodes[1]

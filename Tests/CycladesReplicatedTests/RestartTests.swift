@@ -69,7 +69,7 @@ private func singleNode(in folder: String) -> ReplicatedConfiguration {
 
     let total = try await Replicated.start(Total(), configuration)
     var seen: [Int] = []
-    for await state in total.states {
+    for try await state in total.throwingStates {
       seen.append(state.value)
       if seen.count == 1 { try await total.propose(10) } else { await total.stop() }
     }

@@ -158,23 +158,23 @@ struct ReplicatedTests {
     let notes = replica.replicated
     try await notes.propose(.init("a", expiry: 2000))
     try await notes.propose(.init("b"))
-    var states = notes.states.makeAsyncIterator()
+    var states = notes.throwingStates.makeAsyncIterator()
     replica.advanceTime(by: .milliseconds(999))
-    #expect(await states.next(isolation: nil)?.notes.count == 2)
+    #expect(try await states.next(isolation: nil)?.notes.count == 2)
     replica.advanceTime(by: .milliseconds(1))
-    #expect(await states.next(isolation: nil)?.notes.count == 1)
+    #expect(try await states.next(isolation: nil)?.notes.count == 1)
     try replica.restoreFromSnapshot()
     #expect(try await notes.read { [$0.notes.count, $0.forgotten] } == [1, 0])
   }
 
   @Test func aSlowSubscriberGetsTheNewestState() async throws {
     let ledger = Replicated.inMemory(Ledger(accounts: ["a": 1]))
-    var states = ledger.states.makeAsyncIterator()
-    #expect(await states.next(isolation: nil)?.accounts["a"] == 1)
+    var states = ledger.throwingStates.makeAsyncIterator()
+    #expect(try await states.next(isolation: nil)?.accounts["a"] == 1)
     for _ in 0..<10 { try await ledger.propose(.add("a", amount: 1)) }
-    #expect(await states.next(isolation: nil)?.accounts["a"] == 11)
+    #expect(try await states.next(isolation: nil)?.accounts["a"] == 11)
     await ledger.stop()
-    #expect(await states.next(isolation: nil) == nil)
+    #expect(try await states.next(isolation: nil) == nil)
   }
 
   @Test func subscribersMissNoLastChange() async throws {
@@ -182,7 +182,7 @@ struct ReplicatedTests {
     let subscribers = (0..<3).map { _ in
       Task {
         var seen: [Int] = []
-        for await state in ledger.states {
+        for try await state in ledger.throwingStates {
           seen.append(state.accounts["a", default: 0])
           if seen.last == 100 { break }
         }
@@ -194,12 +194,16 @@ struct ReplicatedTests {
       await Task.yield()
     }
     for subscriber in subscribers {
-      let seen = await subscriber.value
+      let seen = try await subscriber.value
       #expect(seen.last == 100 && seen == Set(seen).sorted())
     }
-    let waiting = Task { await ledger.states.reduce(0) { count, _ in count + 1 } }
+    let waiting = Task {
+      var count = 0
+      for try await _ in ledger.throwingStates { count += 1 }
+      return count
+    }
     waiting.cancel()
-    #expect(await waiting.value <= 1)
+    #expect(try await waiting.value <= 1)
   }
 
   @Test func statesNeverGoBackAcrossRestartsAndSnapshots() async throws {
@@ -213,7 +217,7 @@ struct ReplicatedTests {
     try host.install(after: 2)
     host.storage.withLock { $0.hasLeader = false }
     Task {
-      for await state in ledger.states { seen.continuation.yield(state.accounts["a"]) }
+      for try await state in ledger.throwingStates { seen.continuation.yield(state.accounts["a"]) }
       seen.continuation.finish()
     }
     _ = await reads.next()

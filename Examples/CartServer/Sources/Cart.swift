@@ -4,6 +4,7 @@ struct NotInCart: Error, Codable { var item: String }
 
 distributed actor Cart: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let readOnlyMethods = ["items()"]
   struct State: Codable {
     var items: [String: Int] = [:]
     var email: String?
@@ -34,5 +35,5 @@ distributed actor Cart: DurableActor {
   /// Fails with `duplicateValue` if another cart has it.
   distributed func setEmail(_ email: String) { state.email = email }
 
-  distributed func discard() throws { try delete() }
+  distributed func discard() throws { try deleteAndReset() }
 }

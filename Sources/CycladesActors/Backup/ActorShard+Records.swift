@@ -15,11 +15,14 @@ extension ActorShard: ActorRecordSource {
       }
       try writer.add(.timer(message: .init(envelope, timer: name), deadline: deadline))
     }
-    try forEachSealedKey { try writer.add(.idempotencyKey(name: $0, result: $1, deadline: $2)) }
+    func add(_ name: String, _ stored: SmallBytes, _ deadline: UInt64) throws {
+      try writer.add(
+        .idempotencyKey(name: name, result: keyedResult(stored, named: name), deadline: deadline))
+    }
+    try forEachSealedKey(notIn: effects, add)
     try effects?.forEachKey { name, kept, deadline in
       // The others belong to calls of the old cluster's nodes.
-      guard CallKey.actor(ofStoredName: name) != nil else { return }
-      try writer.add(.idempotencyKey(name: name, result: kept.reply, deadline: deadline))
+      if CallKey.actor(ofStoredName: name) != nil { try add(name, kept.reply, deadline) }
     }
   }
 

@@ -92,13 +92,11 @@ extension TurnEffects.Timer {
 
 extension AppRestore {
   /// - Parameter types: The names of the app's actor types.
-  package init(
-    actorsFrom path: String, types: Set<String>, hasIndexes: Bool, _ options: ActorOptions
-  ) {
+  package init(actorsFrom path: String, types: Set<String>, _ options: ActorOptions) {
     self.init(from: path) { backup, folder, progress in
       try backup.check(isOfActors: true, appVersion: options.appVersion)
-      // Unique values are claimed only from that version on.
-      if hasIndexes { folder.requireRunsVersion() }
+      // Its idempotency keys may have digests.
+      folder.requireLatestVersion()
       let cut = backup.manifest.cut
       var shards = RestoredShards(
         in: folder, options, appVersion: cut.appVersion, time: cut.time)

@@ -40,9 +40,7 @@ extension ActorCluster {
       try options.validate()
       let types = try ActorTypes(actors)
       try await configuration.run(
-        AppRestore(
-          actorsFrom: backup, types: types.names.union(options.retiredTypes),
-          hasIndexes: types.hasIndexes, options),
+        AppRestore(actorsFrom: backup, types: types.names.union(options.retiredTypes), options),
         layout: (options.shards, options.replicationFactor))
     }
     return try await start(configuration, actors: actors, options: options)
@@ -98,7 +96,9 @@ extension ActorCluster {
           "its state in \(path) does not decode as \(Actor.State.self): \(error)")
       }
     }
-    try shared.indexes.check(image.indexed.entries, of: actor)
+    if let bad = shared.indexes.failures(in: image.indexed.entries).first {
+      throw ActorError(bad.code, actor, .notDone, bad.reason)
+    }
     for timer in image.timerInvocations where options.checksTimers {
       guard let problem = await types[Actor.self]?.problem(with: timer, in: offline) else {
         continue

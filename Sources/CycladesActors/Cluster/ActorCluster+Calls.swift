@@ -92,7 +92,8 @@ extension ActorCluster {
 
   /// Returns the encoded result.
   nonisolated(nonsending) func call(
-    _ actor: ActorAddress, _ invocation: Invocation, _ recorder: CallRecorder?
+    _ actor: ActorAddress, _ invocation: Invocation, _ recorder: CallRecorder?,
+    takesKey: Bool = true
   ) async throws
     -> SmallBytes
   {
@@ -112,7 +113,8 @@ extension ActorCluster {
     }
     let shard = actor.key.shard(among: options.shards)
     let isReadOnly = turn?.isReadOnly == true || WatchScope.isCurrent
-    let key = isReadOnly || IdempotencyScope.current == nil ? nil : nextKey(for: request)
+    let key =
+      isReadOnly || !takesKey || IdempotencyScope.current == nil ? nil : nextKey(for: request)
     return try await ActorTracing.call(request) { request in
       do {
         if isReadOnly { return try await submit(request.readOnly, to: shard) }

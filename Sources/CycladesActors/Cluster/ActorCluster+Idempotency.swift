@@ -8,27 +8,19 @@ extension ActorCluster {
   /// ```
   ///
   /// A call is identified by the key, its actor, its method, and the number of such calls that the
-  /// body has made before. A repeat gets what the first one returned or threw, and its arguments are
-  /// ignored. So put retries around this function, and give concurrent calls of one actor's method
-  /// keys of their own. The calls that a method makes do not inherit the key.
+  /// body has made before. A repeat gets what the first one returned or threw, or fails with `keyReused`
+  /// if it has other arguments. So put retries around this function, and give concurrent calls of one
+  /// actor's method keys of their own. The calls that a method makes do not inherit the key.
   ///
   /// - Parameters:
   ///   - key: 1 to 1,024 bytes.
-  ///   - lifetime: How long the replicas keep the key and the result in memory, in log time.
+  ///   - lifetime: How long the replicas store the key and the result, in log time.
+  ///   - keptErrors: After any other error, a repeat runs the method again.
   ///   - body: Calls actors, itself or in child tasks.
   @discardableResult
   public nonisolated(nonsending) func withIdempotencyKey<Value>(
     _ key: String, lifetime: Duration = .seconds(86400),
-    _ body: nonisolated(nonsending) () async throws -> Value
-  ) async throws -> Value {
-    try await withIdempotencyKey(key, lifetime: lifetime, keepingErrors: .all, body)
-  }
-
-  /// Like ``withIdempotencyKey(_:lifetime:_:)``, but keeps only some errors of methods. Use `.codable`
-  /// if a method may fail by a passing outage, so that a repeat runs it again.
-  @discardableResult
-  public nonisolated(nonsending) func withIdempotencyKey<Value>(
-    _ key: String, lifetime: Duration = .seconds(86400), keepingErrors keptErrors: KeptErrors,
+    keepingErrors keptErrors: KeptErrors = .codable,
     _ body: nonisolated(nonsending) () async throws -> Value
   ) async throws -> Value {
     try await IdempotencyScope(key, lifetime: lifetime, keptErrors: keptErrors).run(body)

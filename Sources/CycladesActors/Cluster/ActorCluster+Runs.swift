@@ -34,7 +34,7 @@ extension ActorCluster {
       run.result = .changeInWatch
     } else if deletes {
       run.instance = nil
-      run.effects = TurnEffects(deletes: true, discardsMessages: discardsMessages)
+      run.effects = TurnEffects(deletes: true, discardsMessages: discardsMessages, erases: true)
     } else if name == ActorImage.method, let type {
       ActorImage.perform(run, indexes: type.indexes.map(\.id))
     } else if type == nil {

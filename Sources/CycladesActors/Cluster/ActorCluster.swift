@@ -135,6 +135,11 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     let options = options.completed(by: configuration)
     let types = try ActorTypes(actors, options)
     try await types.checkMethods()
+    for type in types.all where !type.unlistedReads.isEmpty {
+      configuration.logger.notice(
+        "these methods store an actor that does not exist yet; list reads in `readOnlyMethods`",
+        metadata: ["type": "\(type.name)", "methods": "\(type.unlistedReads)"])
+    }
     let (starting, monitor) = try await configuration.beginStart()
     defer { monitor.endStart() }
     // Here, so that the node waits for its shards only once it can run their actors.
@@ -202,8 +207,8 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
       id: ActorAddress(type: types[type]?.name ?? Actor.typeName, key: key), using: self)
   }
 
-  /// Deletes an actor's state and timers, in turn with its calls. It runs none of the actor's code,
-  /// so it also works for a state that no longer decodes.
+  /// Deletes an actor's state, timers and the results of its idempotency keys, in turn with its calls. It
+  /// runs none of the actor's code, so it also works for a state that no longer decodes.
   ///
   /// - Parameters:
   ///   - type: The type of the actor.

@@ -8,7 +8,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   /// What all instances of the type share.
   final class Shared: Sendable {
     let codec = Actor.stateCodec
-    let indexes = IndexDefinitions<Actor>()
+    let indexes: IndexDefinitions<Actor>
     /// Set when an entry has failed to decode in a method.
     fileprivate let decodesEagerly = Atomic(false)
     /// The keys of large actors that `check` has found half migrated. Only decoded entries are rewritten.
@@ -24,6 +24,10 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     }
     /// The initial value with which `check` fills in defaults.
     private let checkedInitial = Mutex<[UInt8]?>(nil)
+
+    init(plantedBug: ActorBug? = nil) {
+      indexes = IndexDefinitions(keepsReplaced: plantedBug != .dropsReplacedIndex)
+    }
 
     fileprivate func initialValue(in cluster: ActorCluster) async throws -> [UInt8] {
       try await Actor(actorSystem: cluster).whenLocal { [codec] in try codec.encode($0.state) }!
@@ -74,6 +78,10 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   private var saved: Actor.State?
   /// The bits that `saved` had in the actor.
   private var bits = SmallBytes.empty
+  /// The state after the last method, if a task that it has started may still change that.
+  private var stateAfterMethod: ComparableState?
+  /// The stored state, while that gives another value at each activation, as by a default of `UUID()`.
+  private var randomSource: StoredState?
 
   /// Enough to notice an initial `Bool.random()`.
   private static var initialSamples: Int { 20 }
@@ -124,6 +132,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       actor.state = $0
       return actor.state
     }
+    if tracker.isRandom { randomSource = stored }
     // Such a state has no saved copy for its old values.
     if !shared.isValue { indexValues.new = shared.indexes.values(of: actor.state) }
     save(actor.state, of: actor)
@@ -167,6 +176,43 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     return memory.withBits(in: actor, body)
   }
 
+  // MARK: Between methods
+
+  var mayHaveTasks: Bool { stateAfterMethod != nil }
+
+  /// Whether a task has changed the state since its method returned.
+  nonisolated(nonsending) func hasStrayChange() async -> Bool {
+    await actor.whenLocal { actor in
+      guard let earlier = self.stateAfterMethod.take(), !self.isUntouched(actor.state, of: actor)
+      else { return false }
+      return (try? earlier.equals(actor.state, self.shared.codec)) != true
+    }!
+  }
+
+  private func expectStrayChanges(of actor: isolated Actor) {
+    stateAfterMethod = try? ComparableState(actor.state, shared.codec)
+    // An encoding with a nonce cannot be compared.
+    if !shared.isValue, (try? stateAfterMethod?.equals(actor.state, shared.codec)) != true {
+      stateAfterMethod = nil
+    }
+  }
+
+  @inline(__always) private func isUntouched(_ state: Actor.State, of actor: isolated Actor) -> Bool
+  {
+    shared.isValue
+      && withBits(of: state, in: actor) { now in bits.withBytes { $0.hasSameBytes(as: now) } }
+  }
+
+  /// The indexes whose value would be another at the next activation.
+  nonisolated(nonsending) func randomIndexes(in cluster: ActorCluster) async -> [IndexID] {
+    guard let randomSource,
+      let twin = try? await ActorInstance(randomSource, shared, in: cluster, isReadable: false)
+    else { return [] }
+    let own = await actor.whenLocal { [shared] in shared.indexes.values(of: $0.state) }!
+    let other = await twin.actor.whenLocal { [shared] in shared.indexes.values(of: $0.state) }!
+    return own.differingIndexes(from: other)
+  }
+
   // MARK: After a method
 
   /// What the commit of a method must store of the state, if anything.
@@ -175,8 +221,13 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   {
     do {
       // The getter of a computed state may check that it runs on its actor.
-      if memory != nil, isSolelyOwned(&actor) { return try shared.change(actor, self, request) }
-      return try await actor.whenLocal { try self.change(of: $0, request) }!
+      let isAlone = isSolelyOwned(&actor)
+      if memory != nil, isAlone { return try shared.change(actor, self, request) }
+      return try await actor.whenLocal {
+        let change = try self.change(of: $0, request)
+        if !isAlone { self.expectStrayChanges(of: $0) }
+        return change
+      }!
     } catch StateTracker.Refusal.tooLarge(let reason) {
       throw ActorError(.tooLarge, actor.id, .notDone, reason)
     } catch is ForbiddenChange {
@@ -197,14 +248,18 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     if request.indexed == .stored {
       indexValues = (IndexEntries(), isStored ? shared.indexes.values(of: state) : IndexEntries())
     }
+    if request.storesNothing { return nil }
     if try request.deletedState?.equals(state, shared.codec) == true { return nil }
-    let isUntouched =
-      shared.isValue
-      && withBits(of: state, in: actor) { now in bits.withBytes { $0.hasSameBytes(as: now) } }
-
+    let isUntouched = isUntouched(state, of: actor)
     if isUntouched, !tracker.storesUnchangedState(request) { return nil }
-    let change = try tracker.advance(
-      to: state, shared.codec, isUntouched: isUntouched, request)
+    let change: StateChange?
+    if let earlier = shared.codec.earlier(atAppVersion: Int(request.appVersion)) {
+      // The earlier type could not hold the random values of a migration.
+      if isUntouched, isStored, !request.deletes { return nil }
+      change = try tracker.advance(to: state, earlier, isUntouched: isUntouched, request)
+    } else {
+      change = try tracker.advance(to: state, shared.codec, isUntouched: isUntouched, request)
+    }
     if change != nil {
       // An untouched state is stored only to fix its random values.
       if request.forbidsChanges, !isUntouched { throw ForbiddenChange() }
@@ -215,6 +270,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
         indexValues = (old, shared.indexes.values(of: state))
       }
       isStored = true
+      if !tracker.isRandom { randomSource = nil }
     }
     save(state, of: actor)
     return change
@@ -228,6 +284,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       return true
     }
     actor = Actor(actorSystem: cluster)
+    stateAfterMethod = nil
     await actor.whenLocal { actor in
       actor.state = self.saved!
       self.save(actor.state, of: actor)
@@ -237,7 +294,3 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
 }
 
 private struct ForbiddenChange: Error {}
-
-extension DurableActor {
-  func comparableState() throws -> DeletedState { try DeletedState(state, Self.stateCodec) }
-}

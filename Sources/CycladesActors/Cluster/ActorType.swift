@@ -1,5 +1,6 @@
 import CycladesState
 import Distributed
+import FoundationEssentials
 import Synchronization
 
 /// A registered type of actor, and how to run its methods.
@@ -20,10 +21,17 @@ final class ActorType: Sendable {
   let concurrencyMax: Int?
   /// Sorted by ID.
   let indexes: [IndexCatalog.Index]
-  /// Throws if an actor could not be activated with a state. With `indexes`, it also runs their closures.
+  /// The methods that look like reads, if the type does not list any.
+  let unlistedReads: [String]
+  /// Throws if an actor could not be activated with a state. Gives its entries in the chosen indexes.
   let checkState:
-    nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster, _ indexes: Bool)
-      async throws -> Void
+    nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster, [IndexID])
+      async throws -> IndexEntries
+  /// The indexes in which a stored state has another value at each activation.
+  let randomIndexes:
+    nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster) async -> [IndexID]
+  /// The entries that cannot be indexed.
+  let indexFailures: @Sendable (IndexEntries) -> [IndexFailure]
   /// Whether that has found large actors whose migration is under way.
   let isMigrating: @Sendable () -> Bool
   /// Without a method, it only works out the actor's index entries.
@@ -35,10 +43,9 @@ final class ActorType: Sendable {
     fileprivate let symbol: String
     fileprivate let arity: Int
     fileprivate let isGeneric: Bool
-    /// `nil` if the type does not say.
-    fileprivate let isReadOnly: Bool?
+    fileprivate let isReadOnly: Bool
 
-    fileprivate init(_ linked: LinkedMethod, isReadOnly: Bool?) {
+    fileprivate init(_ linked: LinkedMethod, isReadOnly: Bool) {
       name = linked.name
       symbol = linked.symbol
       arity = linked.name.utf8.count { $0 == UInt8(ascii: ":") }
@@ -47,39 +54,46 @@ final class ActorType: Sendable {
     }
   }
 
-  init<Actor: DurableActor>(_: Actor.Type) throws(ReplicationError) {
+  init<Actor: DurableActor>(_: Actor.Type, plantedBug: ActorBug?) throws(ReplicationError) {
     func refusal(_ reason: String) -> ReplicationError {
       ReplicationError(.badConfiguration, "the actor type \(Actor.self) \(reason) (not done)")
     }
     name = Actor.typeName
     pipelinesCalls = Actor.pipelinesCalls
-    concurrencyMax = Actor.concurrentMethodsMax == .max ? nil : Actor.concurrentMethodsMax
+    let settings = DeclaredSettings(Actor.self)
+    concurrencyMax = settings.concurrentMethodsMax == .max ? nil : settings.concurrentMethodsMax
     earlierNames = Dictionary(grouping: Actor.renamedMethods, by: \.value).mapValues {
       $0.map(\.key).sorted()
     }
-    let (owner, shared) = (
-      LinkedMethod.plain(String(reflecting: Actor.self)), ActorInstance<Actor>.Shared()
-    )
+    let owner = LinkedMethod.plain(String(reflecting: Actor.self))
+    let shared = ActorInstance<Actor>.Shared(plantedBug: plantedBug)
+    let linked = LinkedMethod.all.filter { $0.owner == owner }
+    unlistedReads =
+      settings.readOnlyMethods == nil
+      ? linked.filter { $0.hasResult && $0.name.hasSuffix("()") }.map(\.name).sorted() : []
     self.owner = owner
     dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
     perform = { await ActorType.perform($0, $1, on: Actor.self, shared, $2) }
     isMigrating = { shared.migrating.withLock { !$0.isEmpty } }
-    checkState = {
-      let state = try await shared.check($0, of: $1, in: $2)
-      if $3 { _ = shared.indexes.values(of: state) }
+    checkState = { shared.indexes.values(of: try await shared.check($0, of: $1, in: $2), in: $3) }
+    randomIndexes = { stored, actor, cluster in
+      let turn = Turn()
+      turn.begin(actor, callers: [])
+      return await Turn.$current.withValue(turn) {
+        let instance = try? await ActorInstance(stored, shared, in: cluster, isReadable: false)
+        return await instance?.randomIndexes(in: cluster) ?? []
+      }
     }
+    indexFailures = { shared.indexes.failures(in: $0) }
     indexes = shared.indexes.indexes
-    if let problem = shared.indexes.problem { throw refusal(problem) }
-    if Actor.concurrentMethodsMax < 1 {
-      throw refusal("needs a positive `concurrentMethodsMax`")
-    }
+    if let problem = settings.problem ?? shared.indexes.problem { throw refusal(problem) }
     guard (1...255).contains(name.utf8.count), !name.utf8.contains(UInt8(ascii: "/")) else {
       throw refusal("needs a `typeName` of 1 to 255 bytes without a slash")
     }
     var (methodNames, methods) = ([String: String](), [String: Method]())
-    for method in LinkedMethod.all where method.owner == owner {
+    for method in linked {
       let entry = Method(
-        method, isReadOnly: Actor.readOnlyMethods?.contains(method.name))
+        method, isReadOnly: settings.readOnlyMethods?.contains(method.name) == true)
       guard methods.updateValue(entry, forKey: method.name) == nil else {
         throw refusal("has two distributed methods named \(method.name): rename one")
       }
@@ -90,7 +104,7 @@ final class ActorType: Sendable {
         "has no distributed method in this binary. It must not be generic, local to a function, or "
           + "in another dynamic library than CycladesActors")
     }
-    if let unknown = Actor.readOnlyMethods?.subtracting(methods.keys).min() {
+    if let unknown = settings.readOnlyMethods?.subtracting(methods.keys).min() {
       throw refusal(
         "lists \(unknown) in `readOnlyMethods`, but its methods are \(methods.keys.sorted())")
     }
@@ -134,6 +148,7 @@ final class ActorType: Sendable {
     do {
       if let active = run.instance {
         instance = active as! ActorInstance<Actor>
+        if instance.mayHaveTasks, await instance.hasStrayChange() { return refuseStrayChange(run) }
       } else {
         let hasCollections = run.storedState?.collections.isEmpty == false
         run.isLoading.store(hasCollections, ordering: .relaxed)
@@ -147,6 +162,7 @@ final class ActorType: Sendable {
       }
     } catch {
       cluster.releaseCheck?.recheck(shardOf: run.turn.actor)
+      run.handler.isExcused = true
       run.result = .failure(
         .coding,
         "its stored state does not decode as \(Actor.State.self): \(error). It is intact; make the "
@@ -164,8 +180,13 @@ final class ActorType: Sendable {
       }
     }
     defer { discard(run, ifDoomedBy: instance.lazyFailure, cluster) }
-    if var request = changeRequest(after: run, method, cluster.options) {
+    if var request = changeRequest(
+      after: run, method, cluster.options, now: cluster.now.timeIntervalSince1970)
+    {
       if !shared.indexes.isEmpty { request.indexed = method == nil ? .stored : run.rules.indexed }
+      if method == nil {
+        request.storesNothing = await !fixesRandomValues(of: instance, run, shared, cluster)
+      }
       do throws(ActorError) {
         run.state = try await instance.change(request)
         if request.growthMax < 0, run.state == nil, !request.deletes {
@@ -173,7 +194,7 @@ final class ActorType: Sendable {
         }
         if request.deletedState != nil { run.instance = nil }
         if request.indexed == .stored || request.indexed != .none && run.state != nil {
-          setIndexEntries(of: run, instance.indexValues, shared)
+          setIndexEntries(of: run, instance.indexValues, shared, isVisit: method == nil)
         }
         return
       } catch {
@@ -187,22 +208,53 @@ final class ActorType: Sendable {
     if await !instance.rollBack(in: cluster) { run.instance = nil }
   }
 
+  private static func refuseStrayChange(_ run: MethodRun) {
+    run.instance = nil
+    run.handler.isExcused = true
+    run.result = .failure(
+      .misuse,
+      "a task has changed `state` after its method returned. That is undone; let the task call a "
+        + "distributed method of `actorSystem.actor(_:_:)`")
+  }
+
+  /// Whether a visit stores the state, because an index reads a default that differs each time. The
+  /// previous release could not read that state, so the index waits for the app version.
+  private nonisolated(nonsending) static func fixesRandomValues<Actor>(
+    of instance: ActorInstance<Actor>, _ run: MethodRun, _ shared: ActorInstance<Actor>.Shared,
+    _ cluster: ActorCluster
+  ) async -> Bool {
+    let random = await instance.randomIndexes(in: cluster)
+    let hasRisen =
+      cluster.options.appVersion > 1 && run.rules.appVersion >= cluster.options.appVersion
+    if hasRisen { return !random.isEmpty }
+    run.indexFailures += random.map {
+      IndexFailure(
+        index: $0, code: .coding,
+        reason: "\(shared.indexes.subject($0)) comes from a default that differs each time. Raise "
+          + "`appVersion`, so that it may be stored")
+    }
+    return false
+  }
+
   /// An old value that the indexes lack is left to their fill, so that an old duplicate does not make its
   /// actor's calls fail.
   private static func setIndexEntries<Actor>(
     of run: MethodRun, _ values: (old: IndexEntries, new: IndexEntries),
-    _ shared: ActorInstance<Actor>.Shared
+    _ shared: ActorInstance<Actor>.Shared, isVisit: Bool
   ) {
     var entries = values.new
     if !values.old.isEmpty {
       entries = entries.filter { !values.old.contains($0) || run.indexEntries.contains($0) }
     }
-    do {
-      try shared.indexes.check(entries, of: run.turn.actor)
-      run.newIndexEntries = entries
-    } catch {
-      run.result = .failure(error.code, error.message)
+    let failures = shared.indexes.failures(in: entries)
+    if isVisit {
+      run.indexFailures += failures
+      run.newIndexEntries = entries.without(run.indexFailures)
+    } else if let first = failures.first {
+      run.result = .failure(first.code, first.reason)
       run.instance = nil
+    } else {
+      run.newIndexEntries = entries
     }
   }
 
@@ -217,10 +269,8 @@ final class ActorType: Sendable {
 
   /// Ends the turn; `nil` if the run has failed, or fails now.
   private static func changeRequest(
-    after run: MethodRun, _ method: Method?, _ options: ActorOptions
-  )
-    -> ChangeRequest?
-  {
+    after run: MethodRun, _ method: Method?, _ options: ActorOptions, now: @autoclosure () -> Double
+  ) -> ChangeRequest? {
     let (effects, deletedState) = run.turn.end()
     guard case .value(let value) = run.result else { return nil }
     if effects != nil, run.turn.isReadOnly {
@@ -247,19 +297,19 @@ final class ActorType: Sendable {
       return nil
     }
     run.effects = effects
+    run.effects?.resolveDates(now: now())
     var growthMax = run.rules.room
     if growthMax != .max, run.rules.runsCalls {
       // What a message sends or schedules takes its own place.
       growthMax = run.room - (effects?.addsWork == true ? effects!.byteCount : 0)
     }
     return ChangeRequest(
-      isReadOnly: run.turn.isReadOnly
-        || method.map { $0.isReadOnly ?? ($0.arity == 0 && value.count > 0) } ?? true,
+      isReadOnly: run.turn.isReadOnly || method?.isReadOnly ?? true,
       forbidsChanges: run.turn.isReadOnly,
       hasEffects: effects != nil, deletes: effects?.deletes == true, deletedState: deletedState,
       changeBytesMax: run.rules.commitBytesMax - byteCount,
       stateBytesMax: options.stateBytesMax, collectionBytesMax: options.collectionBytesMax,
-      growthMax: growthMax)
+      growthMax: growthMax, appVersion: run.rules.appVersion)
   }
 
   // MARK: Dry runs

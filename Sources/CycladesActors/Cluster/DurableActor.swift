@@ -1,5 +1,6 @@
 public import CycladesState
 public import Distributed
+public import FoundationEssentials
 
 /// A distributed actor whose `state` is replicated, and which is addressed by its type and a key.
 ///
@@ -14,7 +15,7 @@ public import Distributed
 /// Calls run one at a time, also across `await`. When a method returns, its state, result, timers and
 /// messages commit together; when it throws, they are discarded. Other properties are caches, which
 /// may be reset between any two calls.
-public protocol DurableActor: DistributedActor where ActorSystem == ActorCluster {
+public protocol DurableActor: DistributedActor, ActorSettings where ActorSystem == ActorCluster {
   /// What is stored.
   associatedtype State: Codable & Sendable
 
@@ -29,26 +30,12 @@ public protocol DurableActor: DistributedActor where ActorSystem == ActorCluster
   /// nodes of an earlier release, use the earlier names.
   static var renamedMethods: [String: String] { get }
 
-  /// The methods, as in `count(of:)`, that do not store a new actor if they leave it as it is. Any
-  /// other stores its state, so that a later change of the initial value does not affect it.
-  ///
-  /// With `nil`, these are the methods that have a result and no parameters.
-  static var readOnlyMethods: Set<String>? { get }
-
   /// Whether a method may start before the changes of the one before it have committed. The calls
   /// of a busy actor then share commits.
   ///
   /// Replies, messages and timers still wait for the commits that they depend on. But a failover may
   /// undo what a method has seen, so it must not tell that to an outside service or an awaited actor.
   static var pipelinesCalls: Bool { get }
-
-  /// The most methods of this type that run at once on a node. The others wait in order, which does not
-  /// count towards ``ActorOptions/methodTimeout``.
-  static var concurrentMethodsMax: Int { get }
-
-  /// The indexes by which actors of this type are found. Declare it with this type, as in
-  /// `static let indexes: [any AnyActorIndex] = [email]`.
-  static var indexes: [any AnyActorIndex] { get }
 
   /// Encodes the state. Use `.codable(dropping:)` after removing a field, and `migrating(from:_:)` after
   /// replacing the type.
@@ -63,14 +50,8 @@ extension DurableActor {
   public static var typeName: String { String(describing: Self.self) }
   /// None.
   public static var renamedMethods: [String: String] { [:] }
-  /// Those that have a result and no parameters.
-  public static var readOnlyMethods: Set<String>? { nil }
   /// False, so a method sees only committed state.
   public static var pipelinesCalls: Bool { false }
-  /// No limit.
-  public static var concurrentMethodsMax: Int { .max }
-  /// None.
-  public static var indexes: [any AnyActorIndex] { [] }
 
   /// The deterministic `Codable` encoding.
   public static var stateCodec: StateCodec<State> { .codable() }
@@ -115,35 +96,72 @@ extension DurableActor {
   public func schedule(
     _ name: String, after delay: Duration, _ call: (Self) async throws -> some Any
   ) async throws {
+    try setTimer(.init(name: name, setting: (delay.logMilliseconds, await timerCall(call))))
+  }
+
+  /// Like ``schedule(_:after:_:)``, but for a date. One that has passed is due at once.
+  public func schedule(_ name: String, at date: Date, _ call: (Self) async throws -> some Any)
+    async throws
+  {
+    guard date.timeIntervalSince1970.isFinite else {
+      throw ActorError(.misuse, id, .notDone, "the date of a timer must be finite")
+    }
+    try setTimer(
+      .init(name: name, setting: (0, await timerCall(call)), dueAt: date.timeIntervalSince1970))
+  }
+
+  private func timerCall(_ call: (Self) async throws -> some Any) async throws -> Invocation {
     let proxy = actorSystem.actor(Self.self, key)
     let invocations = try await CallRecorder.record(on: id) { try await call(proxy) }
     guard invocations.count == 1 else {
       throw ActorError(.misuse, id, .notDone, "a timer makes one call; set a timer for each")
     }
-    try setTimer(.init(name: name, setting: (delay.logMilliseconds, invocations[0])))
+    return invocations[0]
   }
 
   /// Removes a timer, also if it is due and its message has not run yet.
   public func cancelTimer(_ name: String) throws { try setTimer(.init(name: name)) }
 
   /// Removes all timers that were set so far, and keeps the state.
-  public func cancelAllTimers() throws { try removeStored() }
+  public func cancelAllTimers() throws { try removeStored(erases: false) }
 
-  /// Deletes this actor's state and timers when the current method commits. A later call or a
-  /// waiting message finds it as new.
+  /// Gives `state` its initial value, and deletes this actor when the current method commits: its state,
+  /// its timers, and the results of its idempotency keys. A later call or a waiting message finds it
+  /// as new.
   ///
-  /// The method can still read `state`. If it then gives it another value, that value is stored.
-  /// To start over with a value that may be the same, use ``cancelAllTimers()``.
-  public func delete() throws {
-    let state = try comparableState()
-    try removeStored()
-    Turn.current?.noteDeletion(of: state)
+  /// If the method then changes `state`, that is stored.
+  public func deleteAndReset() throws {
+    try removeStored(erases: true)
+    let initialState = withoutHop { (fresh: isolated Self, _: Void, _: Void) in fresh.state }
+    state = try initialState(Self(actorSystem: actorSystem), (), ())
+    Turn.current?.noteDeletion(of: try ComparableState(state, Self.stateCodec))
   }
 
-  /// The commit then stores the state anew, unless `delete()` has noted it.
-  private func removeStored() throws {
+  /// It left `state` as it was, so a later assignment of the same value was lost.
+  @available(
+    *, unavailable,
+    message: "use deleteAndReset(), which gives `state` its initial value; read what you need first"
+  )
+  public func delete() throws {}
+
+  /// Takes a value of a unique index for this actor now, so that the method can catch a refusal.
+  ///
+  /// ```swift
+  /// do { try await claim(Self.email, email) } catch let error as ActorError
+  ///   where error.code == .duplicateValue { return false }
+  /// state.email = email
+  /// ```
+  ///
+  /// The value is the actor's until the method ends, and afterwards if its committed state has it.
+  public func claim<Value>(_ index: ActorIndex<Self, Value>, _ value: Value) async throws {
+    try await actorSystem.claim(value, in: index, for: id)
+  }
+
+  /// The commit then stores the state anew, unless a deletion has noted it.
+  private func removeStored(erases: Bool) throws {
     try change {
       $0.deletes = true
+      $0.erases = $0.erases || erases
       $0.timers = []
     }
   }

@@ -126,6 +126,7 @@ final class MemoryShard: ShardAccess {
 
   var reachableNodes: [NodeID] { [node] }
   var lowestDeclaredVersion: Int? { machine.appVersion }
+  var usesLatestFormats: Bool { true }
   var runStatus: RunStatus { RunStatus() }
   func runCounters(of shard: UInt32) -> RunCounters { RunCounters() }
   func isTransferring(shard: UInt32) -> Bool { false }

@@ -30,6 +30,8 @@ final class Activation: @unchecked Sendable {
     var hasTrappedIndex = false
     /// Of the cluster.
     var appVersion: Int32 = 1
+    /// Whether all nodes know cluster version 9.
+    var usesLatestFormats = false
     /// For the result, the state and the effects of one method.
     var commitBytesMax = 0
     /// What is left of `storedBytesMax`.

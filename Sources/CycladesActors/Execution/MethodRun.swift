@@ -26,6 +26,8 @@ final class MethodRun: @unchecked Sendable {
   var newIndexEntries: IndexEntries?
   /// Set if the run only brings those up to date.
   var visit: Visit?
+  /// The indexes for which that has not been possible.
+  var indexFailures: [IndexFailure] = []
   /// Set while durable collections are decoded, which may take longer than `methodTimeout`.
   let isLoading = Atomic(false)
 
@@ -64,6 +66,7 @@ final class MethodRun: @unchecked Sendable {
     if !isKnownUniquelyReferenced(&turn) { turn = Turn() }
     turn.begin(activation.actor, callers: work.callers)
     turn.appVersion = rules.appVersion
+    turn.usesLatestFormats = rules.usesLatestFormats
     work.activation = activation
     self.work = work
     self.number = number
@@ -80,6 +83,7 @@ final class MethodRun: @unchecked Sendable {
     guard case .value(let value) = result else {
       turn.end()
       work.fail(result)
+      work.isExcused = exchange(&handler.isExcused, with: false)
       return rules.runsCalls && instance != nil
     }
     work.result = value

@@ -39,6 +39,8 @@ final class Work: @unchecked Sendable {
   /// An encoded `CallResult`.
   var result = SmallBytes.empty
   var hasFailed = false
+  /// Whether the failure is not the fault of this call or message; see `ActorResultHandler`.
+  var isExcused = false
   var state: StateChange?
   var effects: TurnEffects?
   var indexChange: IndexChange?
@@ -79,6 +81,7 @@ final class Work: @unchecked Sendable {
     }
     if let renames { identity.key?.findAliases(in: renames) }
     invocation = invocation[offset..<invocation.count]
+    if identity.key != nil { identity.key?.digest = arguments.digest }
     if extras == nil { extras = Extras() }
     extras?.identity = identity
     if identity.client?.isRetry == true { call?.isRetry = true }
@@ -113,6 +116,7 @@ final class Work: @unchecked Sendable {
     activation = nil
     result = .empty
     hasFailed = false
+    isExcused = false
     effects = nil
     blame = nil
   }
@@ -128,6 +132,13 @@ final class Work: @unchecked Sendable {
   var method: String {
     methodName.withBytes { String(decoding: [UInt8](copying: $0), as: UTF8.self) }
   }
+  /// Whether it runs no method of the app, whose names all end with their labels.
+  var isBuiltIn: Bool {
+    let last = methodEnd - 1
+    return invocation.withBytes { $0.littleEndianInteger(at: last, as: UInt8.self) }
+      != UInt8(ascii: ")")
+  }
+
   var argumentCount: Int { number(at: methodEnd) }
   var arguments: Arguments {
     Arguments(count: argumentCount, bytes: invocation[methodEnd + 4..<invocation.count])

@@ -82,6 +82,9 @@ public final class ActorResultHandler: DistributedTargetInvocationResultHandler,
 
   /// Only the task of the method uses it.
   var result = CallResult.value(.empty)
+  /// Whether this node's release cannot read the arguments or the state, or an earlier method has spoilt
+  /// the actor. Such a failure does not count against a message.
+  var isExcused = false
 
   /// Encodes a result.
   public func onReturn<Success: Codable & Sendable>(value: Success) async throws {
@@ -98,6 +101,7 @@ public final class ActorResultHandler: DistributedTargetInvocationResultHandler,
   /// Encodes an error.
   public func onThrow<Failure: Error>(error: Failure) async {
     let undecodable = error as? ActorInvocationDecoder.Failure
+    isExcused = undecodable != nil
     result = undecodable.map { .failure(.coding, $0.message) } ?? CallResult(error)
   }
 }

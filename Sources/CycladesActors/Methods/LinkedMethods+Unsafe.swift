@@ -12,6 +12,7 @@ struct LinkedMethod {
   /// With its labels, as in `add(_:count:)`.
   let name: String
   let isGeneric: Bool
+  let hasResult: Bool
 
   static let all: [LinkedMethod] = (0..<cyc_method_count()).compactMap { index in
     guard let signature = unsafe cyc_method_signature(index) else { return nil }
@@ -27,6 +28,7 @@ struct LinkedMethod {
     guard let dot = path.lastIndex(of: ".") else { return nil }
     self.symbol = symbol
     isGeneric = text[path.endIndex...].first == "<"
+    hasResult = !text.hasSuffix("-> ()")
     owner = String(path[..<dot])
     let labels = Self.parameters(in: text.drop { $0 != "(" }).map { parameter in
       let label = parameter.drop { $0 == " " }.prefix { $0 != ":" && $0 != "." && $0 != "(" }

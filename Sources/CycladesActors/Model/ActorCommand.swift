@@ -81,6 +81,9 @@ package struct ActorCommand: Sendable {
     case catalog(IndexCatalog.Change)
     /// Returns whether the archiver has the lease. It is a command of its own.
     case archive(ArchiveRenewal)
+    /// Adds a deleted actor to the `Erasures`. It and the next need cluster version 9.
+    case erase(ActorAddress)
+    case overwriteKeys(Erasures.Step)
 
     /// A claim that is refused unless the shard is still at `epoch`. It returns nothing.
     static func conditionalClaim(after epoch: UInt64) -> Kind {
@@ -148,6 +151,12 @@ package struct ActorCommand: Sendable {
     case .archive(let renewal):
       output.append(UInt8(17))
       output.append(field: try! SmallBytes(encoding: renewal))
+    case .erase(let actor):
+      output.append(UInt8(18))
+      actor.append(to: &output)
+    case .overwriteKeys(let step):
+      output.append(UInt8(19))
+      output.append(field: try! SmallBytes(encoding: step))
     }
   }
 
@@ -180,6 +189,8 @@ package struct ActorCommand: Sendable {
     case 14: kind = try .rebase(name: input.field(), row: input.field())
     case 16: kind = .catalog(try input.smallField().decoded())
     case 17: kind = .archive(try input.smallField().decoded())
+    case 18: kind = .erase(try ActorAddress(from: &input))
+    case 19: kind = .overwriteKeys(try input.smallField().decoded())
     case let other: throw ReplicationError(.incompatibleVersion, "the kind \(other) is unknown")
     }
   }

@@ -23,6 +23,10 @@ public struct ActorError: Error, CustomStringConvertible {
     public static let damaged = Code(description: "damaged")
     /// Another actor has the value that the method would give to a unique ``ActorIndex``.
     public static let duplicateValue = Code(description: "duplicateValue")
+    /// The idempotency key has been used for a call with other arguments.
+    public static let keyReused = Code(description: "keyReused")
+    /// The call has run under its idempotency key, and its result was deleted with the actor.
+    public static let erased = Code(description: "erased")
     /// An ``ActorIndex`` cannot be queried yet, because it does not have all actors.
     public static let indexIncomplete = Code(description: "indexIncomplete")
     /// The method, or the call as a whole, took too long.
@@ -114,6 +118,13 @@ enum CallResult: Sendable {
     if case .failure(let code, _, _) = self { code == .threw } else { true }
   }
 
+  /// Whether a node has lacked the type or the method, or could not read what the method passed on.
+  var needsAnotherRelease: Bool {
+    guard case .failure(let code, _, let message) = self else { return false }
+    return code == .unknownActor || code == .unknownMethod
+      || code == .coding && message.hasPrefix(Self.nestedPrefix)
+  }
+
   /// Why the method failed, in few enough bytes to be stored.
   var reason: String {
     let text =
@@ -150,7 +161,7 @@ enum CallResult: Sendable {
     }
   }
 
-  /// A value is stored as it is, and none begins with one of these.
+  /// A value is stored as it is, and none begins with one of these or with a tag of `KeyedResult`.
   private static let (thrownTag, failureTag): (UInt8, UInt8) = (0xFE, 0xFF)
 
   var encoded: SmallBytes {

@@ -146,4 +146,12 @@ package enum ActorBug: CaseIterable, Sendable {
   case staleIndexRow
   /// An archive marks each shard at the same log time, and not at a consistent cut.
   case cutByLogTime
+  /// The taker of a free unique value asks its former owner in that actor's turn.
+  case freedValueWaitsForTurn
+  /// An index that is being replaced is no longer maintained.
+  case dropsReplacedIndex
+  /// A message that an old node does not know uses up its attempts.
+  case rolloutSetsAside
+  /// An idempotency key keeps no digest of its arguments.
+  case keyIgnoresArguments
 }

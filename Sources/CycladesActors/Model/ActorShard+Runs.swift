@@ -47,11 +47,12 @@ extension ActorShard: RunOwner {
   }
 
   /// The searches for a sealed idempotency key that the filters do not rule out.
-  func lookups(of key: CallKey, of actor: ActorAddress) -> [RunLookup] {
+  func lookups(of key: CallKey, of actor: ActorAddress) -> [(name: String, lookup: RunLookup)] {
     guard cold != nil else { return [] }
     return ([key.name] + key.aliases.filter { $0 != key.name }).compactMap { name in
-      var lookup = RunLookup(Array(key.storedName(for: actor, alias: name).utf8), in: checkedRuns)
-      return lookup.finishWithoutReading() && lookup.value == nil ? nil : lookup
+      let stored = key.storedName(for: actor, alias: name)
+      var lookup = RunLookup(Array(stored.utf8), in: checkedRuns)
+      return lookup.finishWithoutReading() && lookup.value == nil ? nil : (stored, lookup)
     }
   }
 
@@ -159,17 +160,21 @@ extension ActorShard: RunOwner {
     }
   }
 
-  /// It blocks.
-  func forEachSealedKey(_ body: (_ name: String, _ result: SmallBytes, UInt64) throws -> Void)
-    throws
-  {
-    let cursor = try checkedRuns.cursor(from: RowKey.idempotencyKeys, fold: nil)
+  /// The sealed idempotency keys, of all actors or of one, that the buffer has not replaced. It blocks.
+  func forEachSealedKey(
+    of actor: ActorAddress? = nil, notIn buffer: Effects.Stored?,
+    _ body: (_ name: String, _ result: SmallBytes, _ deadline: UInt64) throws -> Void
+  ) throws {
+    let prefix = actor.map { Array(CallKey.storedPrefix(of: $0).utf8) } ?? RowKey.idempotencyKeys
+    let cursor = try checkedRuns.cursor(from: prefix, fold: nil)
     var isInside = true
     while isInside,
       try cursor.next({ key, kind, value in
-        guard case .expiring(let deadline) = kind else { return isInside = false }
+        guard case .expiring(let deadline) = kind,
+          key.extracting(first: prefix.count).hasSameBytes(as: prefix.rawSpan)
+        else { return isInside = false }
         let name = String(decoding: [UInt8](copying: key), as: UTF8.self)
-        try body(name, SmallBytes(copying: value), deadline)
+        if buffer?.hasKey(name) != true { try body(name, SmallBytes(copying: value), deadline) }
       })
     {}
   }

@@ -15,7 +15,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   private enum CodingKeys: CodingKey {
     case epoch, states, mailboxes, timers, delivered, messageCount, held, uploads, cold, staged
-    case indexes, archive
+    case indexes, archive, erasures
   }
 
   private(set) var epoch: UInt64 = 0
@@ -29,6 +29,8 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   var indexes: IndexTable?
   /// `nil` until the cluster is archived.
   var archive: ArchiveLease?
+  /// `nil` for none.
+  private(set) var erasures: Erasures?
   /// The latest commands, while it is. Each replica has its own.
   private(set) var tail: CommandTail?
   /// The parts of a state that is too large for one commit.
@@ -141,6 +143,14 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     case .archive(let renewal):
       guard isUpgraded else { throw Stale() }
       return try SmallBytes(encoding: ArchiveLease.renew(&archive, renewal, at: context.time))
+    case .erase(let actor):
+      guard Effects.current?.keyByteCount ?? 0 > 0 || cold?.keyByteCount ?? 0 > 0 else { break }
+      if erasures == nil { erasures = Erasures() }
+      messageCount += 1
+      erasures?.add(actor, number: messageCount)
+    case .overwriteKeys(let step):
+      erasures?.apply(step, to: Effects.current)
+      if erasures?.entries.isEmpty == true { erasures = nil }
     case .dropUpload(let upload): uploads.dropUpload(upload)
     case .fail(let failure): record(failure)
     case .resolve(let number, let retries):
@@ -232,10 +242,12 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     if change != SizeChange() { cold?.count(change, of: commit.name) }
     if let call = commit.call { held?.results.keep(commit.result, of: call, at: context.time) }
     if let key = commit.key {
+      let actor = ActorAddress(name: commit.name)
+      let name = key.storedName(for: actor)
       Effects.current?.keep(
-        result: SmallBytes(copying: commit.result),
-        for: key.storedName(for: ActorAddress(name: commit.name)),
+        result: KeyedResult.encode(commit.result, digest: key.digest), for: name,
         until: context.time + key.lifetime)
+      erasures?.spare(name, of: actor)
     }
   }
 
@@ -407,6 +419,7 @@ extension ActorShard {
   package func fastEncode(to encoder: inout FastEncoder) throws {
     let optionals = [
       isUpgraded, uploads != nil, cold != nil, staged != nil, indexes != nil, archive != nil,
+      erasures != nil,
     ]
     try encoder.beginRecord(fieldCount: 6 + optionals.count { $0 })
     if let cold {
@@ -438,6 +451,10 @@ extension ActorShard {
     if let uploads {
       encoder.beginField("uploads")
       try encoder.encode(uploads)
+    }
+    if let erasures {
+      encoder.beginField("erasures")
+      try encoder.encode(erasures)
     }
     encoder.beginField("delivered")
     try encoder.encode(delivered)

@@ -20,6 +20,8 @@ struct CallKey: Sendable {
   /// In milliseconds of log time.
   var lifetime: UInt64
   var keptErrors = KeptErrors.all
+  /// Of the call's arguments. The leader sets it.
+  var digest: UInt64?
   /// At the leader, if the method was renamed: this key under each of its names, sorted. Releases differ
   /// in which of them they use.
   private(set) var aliases: [String] = []
@@ -30,7 +32,10 @@ struct CallKey: Sendable {
     self.keptErrors = keptErrors
   }
 
-  var byteCount: Int { 12 + name.utf8.count }
+  /// In the lifetime, from cluster version 9 on: a digest follows.
+  fileprivate static let digestFlag: UInt64 = 1 << 63
+
+  var byteCount: Int { 20 + name.utf8.count }
 
   /// - Parameter renames: By each name of a renamed method, all its names.
   mutating func findAliases(in renames: [String: [String]]) {
@@ -53,6 +58,11 @@ struct CallKey: Sendable {
     return "a\(path.utf8.count):\(path)\(alias ?? name)"
   }
 
+  /// What the stored names of all keys of an actor begin with.
+  static func storedPrefix(of actor: ActorAddress) -> String {
+    CallKey(name: "", lifetime: 0).storedName(for: actor)
+  }
+
   static func isStoredName(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "a") }
 
   /// `nil` for another kind of key.
@@ -67,12 +77,16 @@ struct CallKey: Sendable {
 
   func append(to output: inout Reply) {
     output.append(field: name)
-    output.append(littleEndian: lifetime)
+    output.append(littleEndian: digest == nil ? lifetime : lifetime | Self.digestFlag)
+    if let digest { output.append(littleEndian: digest) }
   }
 }
 
 extension CallKey {
   init(from input: inout ByteReader) throws {
-    try self.init(name: input.text(), lifetime: min(input.number(), 1 << 62))
+    let name = try input.text()
+    let lifetime: UInt64 = try input.number()
+    self.init(name: name, lifetime: min(lifetime & ~Self.digestFlag, 1 << 62))
+    if lifetime & Self.digestFlag != 0 { digest = try input.number(UInt64.self) }
   }
 }

@@ -6,6 +6,8 @@ struct TurnEffects: Sendable {
     var name: String
     /// In milliseconds; `nil` cancels the timer.
     var setting: (delay: UInt64, invocation: Invocation)?
+    /// In seconds since 1970. It becomes the delay when the method ends.
+    var dueAt: Double?
   }
 
   /// Whether the state and the timers are removed first, and also the waiting messages.
@@ -13,6 +15,8 @@ struct TurnEffects: Sendable {
   /// Whether the state is a part of a `StateUpload`, and the timers have deadlines in place of delays.
   /// The last part `deletes`.
   var restores = false
+  /// Whether the results of the actor's idempotency keys go too. That is a record of its own.
+  var erases = false
   var messages: [Envelope] = []
   var timers: [Timer] = []
 
@@ -20,6 +24,13 @@ struct TurnEffects: Sendable {
   var byteCount: Int {
     timers.reduce(messages.reduce(8) { $0 + $1.byteCount }) { sum, timer in
       sum + 12 + timer.name.utf8.count + (timer.setting?.invocation.encodedByteCount ?? 0)
+    }
+  }
+
+  mutating func resolveDates(now: @autoclosure () -> Double) {
+    for index in timers.indices {
+      guard let date = timers[index].dueAt.take() else { continue }
+      timers[index].setting?.delay = UInt64(min(max(0, (date - now()) * 1000), 0x1p62).rounded(.up))
     }
   }
 

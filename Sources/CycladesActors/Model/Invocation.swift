@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesState
 
 /// A method and its encoded arguments.
@@ -47,6 +48,20 @@ struct Arguments: Sendable, Sequence {
   mutating func append(_ argument: SmallBytes) {
     count += 1
     bytes.append(field: argument)
+  }
+
+  /// Without trailing `nil`s, which a release with an added parameter passes.
+  var digest: UInt64 {
+    let none = SmallBytes([Format.Tag.null.rawValue])
+    var end = 0
+    var offset = 0
+    for argument in self {
+      offset += 4 + argument.count
+      if !argument.elementsEqual(none) { end = offset }
+    }
+    return bytes.withBytes {
+      WireHeader.checksum(ofBody: $0.extracting(first: end), cluster: 0).low
+    }
   }
 
   func makeIterator() -> Iterator { Iterator(bytes: bytes) }

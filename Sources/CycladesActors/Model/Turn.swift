@@ -10,8 +10,10 @@ final class Turn: @unchecked Sendable {
     var isRunning = false
     var effects: TurnEffects?
     var awaited: [ActorAddress] = []
-    var deletedState: DeletedState?
+    var deletedState: ComparableState?
     var doom: String?
+    /// The entries of unique indexes that the run has begun to claim, and whether it has got each.
+    var claims: [[UInt8]: Bool]?
   }
 
   /// The part that a run had in the crash of a node.
@@ -27,6 +29,8 @@ final class Turn: @unchecked Sendable {
   private(set) var actor = ActorAddress(type: "", key: "")
   var method = ""
   var appVersion: Int32 = 1
+  /// See `Activation.Rules`.
+  var usesLatestFormats = false
   /// Whether a watch has called the method, directly or through others.
   var isReadOnly = false
   /// The actors whose methods wait for this one, outermost first.
@@ -40,6 +44,7 @@ final class Turn: @unchecked Sendable {
     storage.withLock {
       $0.isRunning = true
       $0.doom = nil
+      $0.claims = nil
     }
     isDoomed.store(false, ordering: .relaxed)
     self.actor = actor
@@ -75,13 +80,26 @@ final class Turn: @unchecked Sendable {
     set { rawBlame.store(newValue?.rawValue ?? 0, ordering: .relaxed) }
   }
 
-  /// Remembers the state that `delete()` has removed, to tell whether the method sets another.
-  func noteDeletion(of state: DeletedState) {
+  /// False if the turn has ended.
+  @discardableResult func noteClaim(_ entry: [UInt8], isGranted: Bool) -> Bool {
+    storage.withLock {
+      guard $0.isRunning else { return false }
+      if $0.claims == nil { $0.claims = [:] }
+      $0.claims?[entry] = isGranted
+      return true
+    }
+  }
+
+  /// Whether the run has got the claim; `nil` if it has not asked for it.
+  func hasClaim(_ entry: [UInt8]) -> Bool? { storage.withLock { $0.claims?[entry] } }
+
+  /// Remembers the state after a deletion, to tell whether the method sets another.
+  func noteDeletion(of state: ComparableState) {
     storage.withLock { if $0.isRunning { $0.deletedState = state } }
   }
 
   /// Returns what was recorded.
-  @discardableResult func end() -> (effects: TurnEffects?, deletedState: DeletedState?) {
+  @discardableResult func end() -> (effects: TurnEffects?, deletedState: ComparableState?) {
     storage.withLock {
       $0.isRunning = false
       return ($0.effects.take(), $0.deletedState.take())

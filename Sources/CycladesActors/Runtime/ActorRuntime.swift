@@ -43,8 +43,7 @@ final class ActorRuntime {
   var renames: [String: [String: [String]]] = [:]
   /// Those of this release. Set before the start.
   var indexes: IndexCatalog.Declared = [:]
-  /// Its shards fill their indexes one page at a time. The next may begin then.
-  var nextFillAt = Instant(nanoseconds: 0)
+  var fills = FillBudget()
   var drains = ShardDrains()
   /// `nil` if no type limits its concurrency, and after the end.
   private(set) var limiter: MethodLimiter?

@@ -46,8 +46,11 @@ extension TypedMachine<ActorShard> {
         ? kept.result : CallResult.failure(.timeout, .unknown, "its client has given it up").encoded
     }
     guard let key = identity.key else { return nil }
-    func result(as name: String) -> SmallBytes? {
-      effects.reply(for: key.storedName(for: actor, alias: name), at: time)?.reply
+    func result(as alias: String) -> SmallBytes? {
+      let name = key.storedName(for: actor, alias: alias)
+      return effects.reply(for: name, at: time).map {
+        KeyedResult(state.keyedResult($0.reply, named: name)).answer(to: key)
+      }
     }
     return result(as: key.name) ?? key.aliases.lazy.compactMap(result).first
   }

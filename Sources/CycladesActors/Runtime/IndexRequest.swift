@@ -30,17 +30,25 @@ struct IndexRequest: Codable {
       if let reason = incompleteness(in: state, runtime) {
         return answer(CallResult.failure(.indexIncomplete, reason).encoded)
       }
-      let search = (state.indexes ?? IndexTable()).search(
-        range, in: state.runs, countMax: min(max(1, countMax), Self.countMax))
-      runtime.reader.finish(search, decode: { $0 }) { result in
-        guard runtime.workers != nil else { return }
-        switch result {
-        case .success(let found):
-          runtime.coldReadCounts[Int(shard)] += found.readCount
-          answer(try? SmallBytes(encoding: Page(rows: found.keys, rest: found.rest)))
-        case .failure(let error) where error.isPermanent: answer(error.result(.notDone).encoded)
-        case .failure: answer(nil)
-        }
+      search(state, in: shard, runtime, answer) { try? SmallBytes(encoding: $0) }
+    }
+  }
+
+  /// - Parameter reply: Makes the answer of the page.
+  func search(
+    _ state: ActorShard, in shard: UInt32, _ runtime: ActorRuntime,
+    _ answer: @escaping (SmallBytes?) -> Void, reply: @escaping (Page) -> SmallBytes?
+  ) {
+    let search = (state.indexes ?? IndexTable()).search(
+      range, in: state.runs, countMax: min(max(1, countMax), Self.countMax))
+    runtime.reader.finish(search, decode: { $0 }) { result in
+      guard runtime.workers != nil else { return }
+      switch result {
+      case .success(let found):
+        runtime.coldReadCounts[Int(shard)] += found.readCount
+        answer(reply(Page(rows: found.keys, rest: found.rest)))
+      case .failure(let error) where error.isPermanent: answer(error.result(.notDone).encoded)
+      case .failure: answer(nil)
       }
     }
   }

@@ -11,6 +11,9 @@ final class Indexer {
     /// What the log has. It stays before the first actor that has failed.
     var fill: IndexCatalog.Fill
     var keys: StateCursor?
+    /// The indexes that the pass is to complete, and those of them that an actor keeps incomplete.
+    var incomplete: Set<IndexID>
+    var stuck = Set<IndexID>()
     var firstFailure: String?
     var failureCount = 0
     var isBusy = false
@@ -23,6 +26,7 @@ final class Indexer {
 
     init(_ entry: IndexCatalog.Entry, _ fill: IndexCatalog.Fill, at now: Instant) {
       self.fill = fill
+      incomplete = Set(entry.incomplete.map(\.id))
       reclaims = entry.incomplete.contains(where: \.id.isUnique)
       startedAt = now
       resumesAt = entry.incomplete.isEmpty ? now + Indexer.cleanupDelay : now
@@ -47,11 +51,9 @@ final class Indexer {
   /// The actors that halt a fill, with the fill that follows their change.
   private var trapped: [ActorAddress: IndexCatalog.Fill] = [:]
 
-  private static let pageCount = 256
+  private static let pageCount = FillBudget.visitsMax
   /// The entries of a dropped index stay this long, because a rollout may bring it back.
   private static let cleanupDelay = Duration.seconds(600)
-  /// A page that waits for a busy actor or another shard holds up the other shards this long.
-  private static let pageWaitMax = Duration.seconds(1)
   /// The pause after a pass with failures, as a multiple of its duration.
   private static let retryFactor = 10
   private static let retryDelays = Duration.seconds(1)...Duration.seconds(30)
@@ -118,10 +120,7 @@ final class Indexer {
     log(.advance(type: ExactString(actor.type), fill))
   }
 
-  private func log(_ change: IndexCatalog.Change) {
-    gate.append(
-      .catalog(change), byteCount: Reply.bytes(ActorCommand(.catalog(change)).append).count)
-  }
+  private func log(_ change: IndexCatalog.Change) { gate.append(measuring: .catalog(change)) }
 
   func tick(_ state: ActorShard) {
     switch phase {
@@ -145,9 +144,8 @@ final class Indexer {
   private func advance(_ pass: Pass, of type: ExactString, _ state: ActorShard) {
     let now = runtime.reactor.now
     guard !pass.isBusy, !pass.isOver, now >= pass.resumesAt else { return }
-    if state.countByType[type.text] == nil { return finish(pass, of: type) }
-    guard now >= runtime.nextFillAt else { return }
-    runtime.nextFillAt = now + Self.pageWaitMax
+    guard let count = state.countByType[type.text] else { return finish(pass, of: type) }
+    guard runtime.fills.admit(count, of: type, in: shard, at: now) else { return }
     pass.isBusy = true
     if pass.keys == nil { pass.startedAt = now }
     // An actor that is stored after this copy of the shard has its entries from its own commit.
@@ -176,18 +174,41 @@ final class Indexer {
     for actor in page {
       runtime.call(Request(actor: actor, invocation: invocation), on: shard) { [self] reply in
         let result = reply.map(CallResult.init(decoding:)) ?? .failure(.timeout, "it is busy")
-        if !result.isValue {
-          pass.failureCount += 1
-          pass.firstFailure = pass.firstFailure ?? "\(actor): \(result.reason)"
-        }
+        note(result, of: actor, in: pass)
         pendingCount -= 1
         if pendingCount == 0, phase == .declared, !pass.isOver { done() }
       }
     }
   }
 
+  private func note(_ result: CallResult, of actor: ActorAddress, in pass: Pass) {
+    var (reason, indexes) = (result.reason, pass.incomplete)
+    if case .value(let bytes) = result {
+      let all: [IndexFailure] = bytes.count == 0 ? [] : (try? bytes.decoded()) ?? []
+      let failures = all.filter { pass.incomplete.contains($0.index) }
+      guard let first = failures.first else { return }
+      reason = first.reason
+      indexes = Set(failures.map(\.index))
+    }
+    pass.stuck.formUnion(indexes)
+    pass.failureCount += 1
+    pass.firstFailure = pass.firstFailure ?? "\(actor): \(reason)"
+  }
+
+  /// Completes the indexes that have all actors, although others are stuck. The catalog ends only whole
+  /// fills, so the stuck ones are left out of it for a moment.
+  private func completeOthers(_ pass: Pass, of type: ExactString) {
+    guard pass.stuck != pass.incomplete else { return }
+    pass.incomplete = pass.stuck
+    var others = runtime.indexes
+    others[type]?.removeAll { pass.stuck.contains($0.id) }
+    gate.append(
+      measuring: .catalog(.declare(others)), .catalog(.advance(type: type, nil)),
+      .catalog(.declare(runtime.indexes)), .catalog(.advance(type: type, pass.fill)))
+  }
+
   private func visited(_ page: [ActorAddress], _ pass: Pass, of type: ExactString) {
-    runtime.nextFillAt = runtime.reactor.now
+    runtime.fills.release(type, in: shard)
     pass.isBusy = false
     let isLast = page.count < Self.pageCount
     guard let failure = pass.firstFailure else {
@@ -202,6 +223,7 @@ final class Indexer {
       runtime.logger.warning("an index cannot be filled", metadata: ["cause": "\(failure)"])
       log(.advance(type: type, pass.fill))
     }
+    completeOthers(pass, of: type)
     retry(pass)
   }
 
@@ -211,6 +233,7 @@ final class Indexer {
     pass.resumesAt =
       now + max(min(duration * Self.retryFactor, delays.upperBound), delays.lowerBound)
     pass.keys = nil
+    pass.stuck = []
     pass.firstFailure = nil
     pass.failureCount = 0
     pass.isBusy = false

@@ -83,6 +83,12 @@ final class OutputGate {
     append(byteCount: byteCount, ActorCommand(kind).append)
   }
 
+  /// Appends rare records, which stay in one batch.
+  func append(measuring kinds: ActorCommand.Kind...) {
+    let bytes = Reply.bytes { for kind in kinds { ActorCommand(kind).append(to: &$0) } }
+    append(byteCount: bytes.count) { $0.append(contentsOf: bytes) }
+  }
+
   /// Holds the work until all records so far have committed, and the epoch is confirmed.
   func hold(_ work: Work) {
     current.works.append(work)

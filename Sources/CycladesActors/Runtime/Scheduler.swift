@@ -9,6 +9,7 @@ final class Scheduler {
   private let shard: UInt32
   private let epoch: UInt64
   private var appVersion: Int32
+  private var usesLatestFormats = false
   private var activations: Activations
   private var ready: [Activation] = []
   /// Those with a message that waits to be retried.
@@ -147,6 +148,7 @@ final class Scheduler {
     if ready.isEmpty { return true }
     let now = runtime.reactor.now
     var replica: ActorShard?
+    if !usesLatestFormats { usesLatestFormats = runtime.access.usesLatestFormats }
     let room = runtime.budget.isDiskFull ? 0 : runtime.memory?.room ?? .max
     let (limiter, drainAdmits) = (runtime.limiter, runtime.drains.admission(in: shard, runtime))
     // A permit that is passed on makes another actor ready.
@@ -178,8 +180,8 @@ final class Scheduler {
       if admits != nil {
         if !exchange(&activation.isHeld, with: true) { held.append(activation) }
       } else if let limiter, !limiter.acquire(for: activation) {
-        // A method that holds a permit awaits such a call, which could otherwise deadlock.
-        admits = { $0.callers.contains { $0.type == activation.actor.type } }
+        // A method that holds a permit may await such a call, which could otherwise deadlock.
+        admits = { $0.isBuiltIn || $0.callers.contains { $0.type == activation.actor.type } }
       } else if activation.mayHaveMessages, activation.uncommittedCount == 0,
         activation.prefersMessage || activation.queue.isEmpty
       {
@@ -198,7 +200,7 @@ final class Scheduler {
         runsCalls: runsCalls, runsAhead: runsAhead, refusals: refusals,
         maintainsIndexes: maintainsIndexes,
         isFillingIndexes: isFillingIndexes, hasTrappedIndex: hasTrappedIndex,
-        appVersion: appVersion,
+        appVersion: appVersion, usesLatestFormats: usesLatestFormats,
         commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count,
         room: room)
       activation.prefersMessage = runsCalls

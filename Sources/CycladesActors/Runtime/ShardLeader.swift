@@ -21,6 +21,7 @@ final class ShardLeader {
   private let relay: MessageRelay
   private var sealer: Sealer
   private let indexer: Indexer
+  private let eraser: Eraser
   let watchers: WatchSessions
   private(set) var calls = IncomingCalls()
   private var hasNewEvents = false
@@ -38,6 +39,7 @@ final class ShardLeader {
     scheduler = Scheduler(shard, machine, runtime)
     relay = MessageRelay(shard, machine, gate, runtime)
     indexer = Indexer(shard, machine.state, gate, scheduler, runtime)
+    eraser = Eraser(gate, runtime)
     watchers = WatchSessions(gate, runtime)
   }
 
@@ -57,6 +59,7 @@ final class ShardLeader {
     scheduler.stop()
     relay.stop()
     indexer.stop()
+    eraser.stop()
     watchers.stop()
     gate.close()
     for work in exchange(&calls, with: IncomingCalls()).all {
@@ -74,6 +77,7 @@ final class ShardLeader {
     scheduler.tick(activationsMax: activationsMax)
     relay.tick(machine)
     indexer.tick(machine.state)
+    eraser.tick(machine)
     watchers.tick()
   }
 
@@ -159,13 +163,16 @@ final class ShardLeader {
   }
 
   /// No other call with this key runs meanwhile, so what the runs lack stays absent.
-  private func search(_ lookups: ArraySlice<RunLookup>, for work: Work, _ activation: Activation) {
+  private func search(
+    _ lookups: ArraySlice<(name: String, lookup: RunLookup)>, for work: Work,
+    _ activation: Activation
+  ) {
     let (identity, id) = (work.identity!, work.call!.id)
     func end(with reply: NodeMessage?) {
       if !admit(work, activation, sealedReply: reply) { admitDuplicates(of: identity, activation) }
     }
     if hasResigned { return }
-    guard let lookup = lookups.first else { return end(with: nil) }
+    guard let (name, lookup) = lookups.first else { return end(with: nil) }
     runtime.reader.finish(lookup, decode: { $0 }) { [self] result in
       if hasResigned { return }
       switch result {
@@ -174,7 +181,8 @@ final class ShardLeader {
         guard let kept = found.value, found.deadline > runtime.logTime else {
           return search(lookups.dropFirst(), for: work, activation)
         }
-        end(with: .answer(id, kept, isFinal: true))
+        let stored = machine?.state.keyedResult(kept, named: name) ?? kept
+        end(with: .answer(id, KeyedResult(stored).answer(to: identity.key!), isFinal: true))
       case .failure(let error) where error.isPermanent:
         // An earlier attempt may have committed.
         end(with: .answer(id, error.result(.unknown).encoded, isFinal: false))
@@ -257,6 +265,9 @@ final class ShardLeader {
     if method == IndexRequest.method, let request: IndexRequest = try? encoded.decoded() {
       return request.serve(in: shard, runtime, answer)
     }
+    if method == ClaimInquiry.method, let inquiry: ClaimInquiry = try? encoded.decoded() {
+      return inquiry.serve(at: self, runtime, answer)
+    }
     if method == WatchRequest.method, let request: WatchRequest = try? encoded.decoded() {
       return watchers.serve(request, answer)
     }
@@ -321,14 +332,20 @@ final class ShardLeader {
     let (isDelta, stateByteCount) = (state?.isDelta == true, state?.bytes.count ?? 0)
     let prefix = sealer.prefix(for: &state, work, of: activation, at: runtime.reactor.now)
     let stagedByteCount = prefix?.isStaged == true ? stateByteCount : 0
-    gate.append(byteCount: activation.name.count + work.byteCount + keyByteCount - stagedByteCount)
-    {
+    var key = work.keptKey
+    if key != nil, !activation.rules.usesLatestFormats || runtime.bug == .keyIgnoresArguments {
+      key?.digest = nil
+    }
+    let erases = work.effects?.erases == true && activation.rules.usesLatestFormats
+    let nameByteCount = activation.name.count * (erases ? 2 : 1)
+    gate.append(byteCount: nameByteCount + work.byteCount + keyByteCount - stagedByteCount) {
       prefix?.append(to: &$0)
       Commit.append(
         name: activation.name, call: work.clientCall ?? work.call?.id, result: work.result,
-        consumed: work.message?.number ?? 0, state: state, effects: work.effects, key: work.keptKey,
+        consumed: work.message?.number ?? 0, state: state, effects: work.effects, key: key,
         to: &$0)
       work.indexChange.take()?.append(name: activation.name, to: &$0)
+      if erases { ActorCommand(.erase(activation.actor)).append(to: &$0) }
     }
     if isDelta { sealer.rebaseIfDue(activation, runtime.budget) }
     scheduler.weigh(activation)
@@ -378,13 +395,14 @@ final class ShardLeader {
 
   // MARK: Failed messages
 
-  /// After how many failures of this kind the message is set aside.
+  /// After how many failures of this kind the message is set aside. One that waits for a release never is.
   private func failuresMax(of work: Work) -> Int? {
     if let type = work.activation?.actor.type, runtime.options.retiredTypes.contains(type) {
       return 1
     }
-    return work.blame.map { $0 == .trapped ? 1 : Self.suspicionsMax }
-      ?? runtime.options.messageAttemptsMax
+    if let blame = work.blame { return blame == .trapped ? 1 : Self.suspicionsMax }
+    let isExcused = work.isExcused || CallResult(decoding: work.result).needsAnotherRelease
+    return isExcused && runtime.bug != .rolloutSetsAside ? nil : runtime.options.messageAttemptsMax
   }
 
   /// Counts a message's failure in the log. Without a limit only the first is counted, which tells

@@ -27,7 +27,7 @@ final class ShardTerm {
   private var needsEpoch: Bool {
     guard early.isEmpty, let machine else { return !early.isEmpty }
     return machine.state.hasMessages || MessageRelay.hasBacklog(machine)
-      || !machine.state.isUpgraded
+      || !machine.state.isUpgraded || machine.state.erasures != nil
       || Sealer.dueSeal(machine, runtime.budget) != nil || Indexer.hasWork(machine.state, runtime)
   }
 

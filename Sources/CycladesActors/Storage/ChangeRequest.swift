@@ -11,7 +11,7 @@ struct ChangeRequest: Sendable {
   var hasEffects = false
   /// Whether the commit removes the stored state, unless it has a change.
   var deletes = false
-  var deletedState: DeletedState?
+  var deletedState: ComparableState?
   /// What the rest of the commit leaves of `commandBytesMax`.
   var changeBytesMax = Int.max
   var stateBytesMax = Int.max
@@ -19,4 +19,7 @@ struct ChangeRequest: Sendable {
   /// What the rest of the commit leaves of `storedBytesMax`, which may be negative. A state may
   /// always shrink.
   var growthMax = Int.max
+  var appVersion: Int32 = 1
+  /// Set if only the indexed values are needed.
+  var storesNothing = false
 }

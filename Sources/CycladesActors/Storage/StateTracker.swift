@@ -41,6 +41,8 @@ struct StateTracker {
     }
   }
 
+  var isRandom: Bool { origin == .chance }
+
   /// Whether the state is stored even if the method has left it as it was.
   ///
   /// An assignment of the same value cannot be told from none. So a state that is not stored yet is

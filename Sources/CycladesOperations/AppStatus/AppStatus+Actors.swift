@@ -88,6 +88,7 @@ extension AppStatus {
 
 extension AppStatus.Actors {
   private static let stuckMilliseconds = 60_000
+  private static let blockedMilliseconds = 10_000
   private static let staleArchiveMilliseconds = 300_000
 
   /// Adds up the figures of shards.
@@ -131,6 +132,13 @@ extension AppStatus.Actors {
 
   var problems: [AppStatus.Problem] {
     var texts: [String] = []
+    if let blocked = (oldestMailboxes + deepestMailboxes).first(where: {
+      $0.isFailing && $0.ageMilliseconds ?? 0 > Self.blockedMilliseconds
+    }) {
+      texts.append(
+        "A message to \(blocked.method) of \(blocked.type)(\(blocked.key.debugDescription)) keeps "
+          + "failing, and \(blocked.depth) in its mailbox wait. Its leader's log has the cause.")
+    }
     if oldestMailboxes.contains(where: { $0.ageMilliseconds ?? 0 > Self.stuckMilliseconds }) {
       texts.append(
         "A message has waited for over a minute. Look for a method that fails or is slow.")

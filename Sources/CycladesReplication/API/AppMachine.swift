@@ -6,6 +6,8 @@ import Synchronization
 package protocol AppMachine: HaltingMachine {
   /// The app version that the log has reached.
   var appVersion: Int { get }
+  /// The log time at which its next timer fires.
+  var nextTimerDeadline: UInt64? { get }
   /// How many commands and expiries made the state.
   var changeCount: UInt64 { get }
   /// The size of the state when it was last encoded or decoded, or a lower bound of it.
@@ -62,6 +64,8 @@ package struct AppSettings: Sendable {
   static let clusterVersion: UInt32 = 7
   /// That of an app whose machines can have sorted runs.
   static let runsVersion: UInt32 = 8
+  /// Idempotency keys have digests and can be erased, and claims are settled without a turn.
+  static let latestVersion: UInt32 = 9
 
   /// Keeps the app version of the whole cluster from rising, or ends that. Any thread may call it.
   package func holdVersion(_ isHeld: Bool) { holdsVersion.set(isHeld, by: HostShare(count: 1)) }

@@ -125,7 +125,7 @@ public struct HostConfiguration: Sendable {
   }
 
   /// The highest cluster version that the machines support; see `PeerVersions`.
-  package var supportedVersion = AppSettings.runsVersion
+  package var supportedVersion = AppSettings.latestVersion
   /// The lowest one that they serve; see `VersionFloor`. That of an app follows from its machines.
   package var versionFloor: UInt32 = 1
   /// The `supportedVersion` of release 0.5.0. Peers with a lower one are refused.

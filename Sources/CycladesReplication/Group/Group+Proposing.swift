@@ -6,6 +6,8 @@ import CycladesTransport
 extension Group {
   /// How long expired state may remain in a group without writes, in milliseconds.
   private static let expiryDelay: UInt64 = 500
+  /// A timer that is due within this many milliseconds gets an alarm. A sweep finds the later ones in time.
+  private static let alarmHorizon: UInt64 = 2000
 
   /// Queues a request to be proposed; false if this node does not lead.
   ///
@@ -43,7 +45,8 @@ extension Group {
       guard hasProposedSwitch else { return }
     }
     while !incoming.isEmpty && core.canPropose {
-      let extra = bounded?.stateBytesMax ?? 0
+      let isLatest = app != nil && host.allRunCurrentRelease
+      let extra = isLatest ? ApplyContext.latestAppRules : bounded?.stateBytesMax ?? 0
       guard let payload = incoming.nextPayload(time: time, extra: extra) else { return }
       guard core.propose(payload, into: &effects.value) != nil else {
         preconditionFailure("a core that can propose refused to")
@@ -111,12 +114,31 @@ extension Group {
   func expireIfDue() -> Bool {
     guard leads, let deadline = machine.nextDeadline, !isHeld else { return false }
     let time = time
+    if let timer = app?.nextTimerDeadline, timer > logTime + 1 {
+      if timer <= time {
+        advanceLog()
+        return true
+      }
+      setAlarm(for: timer, at: time)
+    }
     // Whatever the last entry left over is due one millisecond after it.
     guard deadline <= logTime + 1 ? logTime < time : deadline + Self.expiryDelay <= time else {
       return false
     }
     advanceLog()
     return true
+  }
+
+  /// A quiet group gets no ticks, and the sweep would be up to half a second late.
+  private func setAlarm(for deadline: UInt64, at time: UInt64) {
+    guard deadline - time <= Self.alarmHorizon, deadline < alarm?.deadline ?? .max else { return }
+    if let later = alarm?.timer { reactor.cancel(later) }
+    let timer = reactor.schedule(after: .milliseconds(deadline - time)) { [weak self] in
+      guard let self else { return }
+      alarm = nil
+      if !isLeaving, host.hasProvider(provider, of: index) { expireIfDue() }
+    }
+    alarm = (deadline, timer)
   }
 
   /// Adds an empty entry if this node leads and the group is idle.

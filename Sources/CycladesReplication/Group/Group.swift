@@ -22,6 +22,8 @@ final class Group {
   /// Until then the leader proposes no commands and fires no timers, for the cut of a backup.
   var heldUntil: UInt64 = 0
   var isHeld: Bool { heldUntil > reactor.now.nanoseconds }
+  /// Wakes the leader for an app's next timer.
+  var alarm: (deadline: UInt64, timer: Timer)?
   private let guardedCore: Guarded<Paxos>
   var core: Paxos {
     @inline(__always) _read { yield guardedCore.value }

@@ -24,6 +24,8 @@ protocol GroupHost: AnyObject {
   var lowestVersion: UInt32 { get }
   /// The version to which a leader switches its group from below that; `nil` while it must wait.
   func switchTarget(of replica: Group) -> UInt32?
+  /// Whether an app's entries may follow the rules of the latest cluster version.
+  var allRunCurrentRelease: Bool { get }
   /// The nodes that are connected now.
   var connected: [NodeID] { get }
   func send(_ frame: Bytes, to peer: NodeID)

@@ -112,12 +112,11 @@ package final class SeededFolder: @unchecked Sendable {
     Files.close(lock)
   }
 
-  /// Starts the cluster at the version of sorted runs, which it otherwise reaches once all nodes have met.
-  package func requireRunsVersion() { requiredVersion = AppSettings.runsVersion }
+  /// Starts the cluster at the latest version, which it otherwise reaches once all nodes have met.
+  package func requireLatestVersion() { requiredVersion = AppSettings.latestVersion }
 
   /// Writes the run that a group's machine has just sealed, so that it leaves the memory.
   package func writeRuns(of machine: any RunMachine, _ group: Int) throws(ReplicationError) {
-    requireRunsVersion()
     try folders[group % folders.count].write(machine.runs.all, of: group)
     while case let newest = machine.runs.all.suffix(Self.fanIn), newest.count == Self.fanIn,
       newest.first?.sealCount == newest.last?.sealCount

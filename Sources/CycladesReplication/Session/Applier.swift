@@ -15,7 +15,7 @@ enum Applier {
       (machine as? any SeededMachine)?.begin(seed: payload.extra)
     }
     var context = ApplyContext(group: group, slot: slot, time: logTime)
-    context.stateBytesMax = payload.extra
+    context.extra = payload.extra
     return context
   }
 

@@ -25,6 +25,7 @@ extension StateCodec {
     try FastEncoder.lend { encoder in
       encoder.limitDepthToCommand()
       try write(value, &encoder)
+      if encoder.doubts.hasAny { try checkDoubts(in: value) }
       return encoder.withBytes { SmallBytes(copying: $0) }
     }
   }

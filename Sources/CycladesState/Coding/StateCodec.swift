@@ -12,13 +12,16 @@ public import CycladesStateMachine
 /// }
 /// ```
 public struct StateCodec<Value>: Sendable {
-  @usableFromInline let write: @Sendable (Value, inout FastEncoder) throws -> Void
+  @usableFromInline var write: @Sendable (Value, inout FastEncoder) throws -> Void
   /// Set for a `FastCodable` type. It returns `nil` for bytes that only `read` understands.
   @usableFromInline var fastRead: (@Sendable (RawSpan) -> Value?)?
   var read: @Sendable (RawSpan, TreeDecoder.Mode) throws -> Value
   package var dropped: Set<String>?
   /// Whether every value is known to survive encoding and decoding.
-  package private(set) var isLossless = false
+  package internal(set) var isLossless = false
+  /// What an actor writes below an app version, by ascending version.
+  var earlierWriters: [(version: Int, write: @Sendable (Value, inout FastEncoder) throws -> Void)] =
+    []
   /// False for an app's codec, which gives all its bytes at once.
   package private(set) var isIncremental = true
 

@@ -196,6 +196,8 @@ package final class Effects {
       }
     }
 
+    package func hasKey(_ name: String) -> Bool { keys[ExactString(name)] != nil }
+
     /// In no particular order.
     package func forEachKey(_ body: (_ name: String, KeptReply, _ deadline: UInt64) throws -> Void)
       rethrows

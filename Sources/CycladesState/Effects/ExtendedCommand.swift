@@ -85,6 +85,9 @@ package struct IdempotencyKey: Hashable, Sendable {
   /// Whether a command that throws counts as applied.
   package var keepsFailure = true
 
+  /// Whether an app has chosen it.
+  var isNamed: Bool { name.utf8.first == UInt8(ascii: "k") }
+
   /// The key that an app has chosen.
   package static func named(_ name: String, lifetime: Duration) throws(ReplicationError) -> Self {
     guard (1...1024).contains(name.utf8.count), lifetime > .zero else {

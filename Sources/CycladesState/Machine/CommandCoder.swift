@@ -94,15 +94,16 @@ public import Synchronization
   ///
   /// They are decoded once here. A replica that cannot decode a logged command can then be sure
   /// that another release wrote it, and a bad value never stops the replicas of this one.
-  @inlinable func withBytes<Value>(of command: State.Command, _ body: (RawSpan) -> Value)
-    throws(ReplicationError) -> Value
-  {
+  @inlinable func withBytes<Value>(
+    of command: State.Command, checksDoubts: Bool = true, _ body: (RawSpan) -> Value
+  ) throws(ReplicationError) -> Value {
     try admit(command)
     do {
       return try FastEncoder.lend { encoder in
         encoder.append(bitsOf: (Self.marker, Self.version))
         encoder.limitDepthToCommand()
         try commands.write(command, &encoder)
+        if encoder.doubts.hasAny, checksDoubts { try commands.checkDoubts(in: command) }
         return try encoder.withBytes { bytes in
           _ = try commands.decodeFresh(bytes.extracting(droppingFirst: 2))
           return body(bytes)
@@ -129,6 +130,11 @@ public import Synchronization
 
   package func encode(_ command: State.Command) throws(ReplicationError) -> [UInt8] {
     try withBytes(of: command) { [UInt8](copying: $0) }
+  }
+
+  /// For `apply`, whose old entries must replay as they did.
+  func encode(timer command: State.Command) throws(ReplicationError) -> [UInt8] {
+    try withBytes(of: command, checksDoubts: false) { [UInt8](copying: $0) }
   }
 
   package func command(from bytes: [UInt8]) throws -> State.Command {

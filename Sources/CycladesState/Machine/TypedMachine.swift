@@ -65,7 +65,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
       guard let command = $0 as? State.Command else {
         throw StateCodingError("\(type(of: $0)) is not \(State.Command.self)")
       }
-      return try coder.encode(command)
+      return try coder.encode(timer: command)
     }
     if let link { effects.onEvent = { link.events.eventsChanged() } }
   }
@@ -102,7 +102,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
       if effects.blockage == nil, !ExtendedCommand.begins(bytes) {
         try runner.run(coder, &state, bytes, context, &reply)
       } else {
-        try effects.apply(bytes, at: context.time, &reply) {
+        try effects.apply(bytes, context, &reply) {
           try runner.run(coder, &state, $0, context, &$1)
         }
       }
@@ -140,6 +140,8 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     let own = state.nextDeadline.map { max($0, stuckDeadline.pausedUntil) }
     return effects.nextDeadline.map { min($0, own ?? .max) } ?? own
   }
+
+  package var nextTimerDeadline: UInt64? { effects.nextDeadline }
 
   package func advance(to time: UInt64) {
     expire(at: time)

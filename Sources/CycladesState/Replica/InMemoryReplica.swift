@@ -72,7 +72,7 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend, 
     storage = Mutex(
       Storage(
         machine: TypedMachine(state, link: link),
-        context: ApplyContext(group: 0, slot: 0, time: time)))
+        context: .latest(time: time)))
   }
 
   var calls: any CallSink { self }

@@ -2,8 +2,8 @@ public import CycladesStateMachine
 
 extension Replicated {
   /// Like ``propose(_:)``, but applies the command only once for a key, whichever process proposes
-  /// it. Until the key expires, later calls get the first one's output or failure, and their
-  /// commands are ignored.
+  /// it. Until the key expires, later calls get the first one's output or failure. One with another
+  /// command is refused as *not done*.
   ///
   /// - Parameters:
   ///   - command: The command.

@@ -5,28 +5,14 @@ extension Replicated {
   ///
   /// The first element is read linearizably, and waits for a leader. Each later one is newer than
   /// the last, so neither a restart nor a snapshot replays history. Nothing is buffered: a slow
-  /// subscriber skips states. The sequence ends when the replica stops or fails, when this node is
-  /// removed, and when the task is cancelled. ``throwingStates`` tells these apart.
+  /// subscriber skips states. The sequence ends after ``stop()`` or a cancellation. It throws if the
+  /// replica stops by itself, and an error with the code `removed` if this node leaves its group.
   ///
   /// An element shares storage with the replica's state, so the next command copies the collections
   /// that it changes. A `TreeDictionary` copies only the path to the changed entry.
-  public var states: some AsyncSequence<State, Never> & Sendable {
-    QuietStates(states: States(replicated: self))
-  }
-
-  /// Like ``states``, but throws if the replica stops by itself, and an error with the code
-  /// `removed` if this node is removed from its group. It ends after ``stop()`` or a cancellation.
   public var throwingStates: some AsyncSequence<State, ReplicationError> & Sendable {
     States(replicated: self)
   }
-}
-
-private struct QuietStates<State: ReplicatedState>: AsyncSequence, AsyncIteratorProtocol, Sendable {
-  var states: States<State>
-
-  func makeAsyncIterator() -> Self { self }
-
-  mutating func next() async -> State? { try? await states.next(isolation: nil) }
 }
 
 /// Pulls each state from the replica, so that there is no cost while no subscriber waits.

@@ -303,7 +303,15 @@ private final class Bank: @unchecked Sendable {
 }
 
 private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
-  if bug == .concurrentKeyRunsTwice { return try RepeatedSales.simulate(seed: seed, bug: bug) }
+  if bug == .concurrentKeyRunsTwice || bug == .keyIgnoresArguments {
+    return try RepeatedSales.simulate(seed: seed, bug: bug)
+  }
+  if bug == .freedValueWaitsForTurn {
+    return try MemberSimulation.simulateHandovers(seed: seed, bug: bug)
+  }
+  if bug == .dropsReplacedIndex || bug == .rolloutSetsAside {
+    return try MemberSimulation.simulateReplacement(seed: seed, bug: bug)
+  }
   if bug == .lateClaim { return try DrainSimulation.simulate(seed: seed, bug: bug) }
   if bug == .lostWakeUp { return try WatchSimulation.simulate(seed: seed, bug: bug) }
   if bug == .twoOwners || bug == .staleIndexRow {
@@ -395,6 +403,20 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   func indexes() {
     for seed in Self.seeds {
       do { try IndexSimulation.simulate(seed: seed) } catch { Issue.record(error, "seed \(seed)") }
+    }
+  }
+
+  @Test("a freed unique value can be taken, and one of several claims wins")
+  func handovers() {
+    for seed in Self.seeds {
+      do { try MemberSimulation.simulateHandovers(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
+  @Test("a replaced index is enforced and answers, and a rollout sets no message aside")
+  func replacements() {
+    for seed in Self.seeds {
+      do { try MemberSimulation.simulateReplacement(seed: seed) } catch { Issue.record(error) }
     }
   }
 

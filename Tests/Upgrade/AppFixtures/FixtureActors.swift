@@ -95,6 +95,7 @@ distributed actor FixtureMember: DurableActor {
   static let email = ActorIndex<FixtureMember, String>("email", unique: true) { $0.email }
   static let score = ActorIndex<FixtureMember, Int>("score") { $0.score }
   static let indexes: [any AnyActorIndex] = [email, score]
+  static let readOnlyMethods: Set<String>? = ["read()"]
   var state = State()
 
   static let count = 300

@@ -1,14 +1,15 @@
 import CycladesReplication
 import CycladesState
+import FoundationEssentials
 
 // The built-in methods of indexes, and the step between a method and its commit that claims unique values.
 extension ActorCluster {
   /// When a claim first asks whether its run has committed. It only frees storage.
   private static let claimCheckMilliseconds: UInt64 = 10_000
-  private static let claimAttemptsMax = 8
 
   nonisolated(nonsending) func performIndexCall(_ run: MethodRun, _ type: ActorType?) async {
     run.turn.method = "indexes"
+    run.indexFailures = []
     var arguments = run.work.arguments.makeIterator()
     guard let call: IndexCall = try? arguments.next()?.decoded() else {
       return run.result = .failure(.unknownMethod, "upgrade node \(node)")
@@ -63,8 +64,11 @@ extension ActorCluster {
       // Random, so that none repeats after a deletion or a restore. All have the same encoded size.
       let granted = UniqueClaim(type: type, key: key, generation: .random(in: 1 << 63 ... .max))
       run.state = StateChange(bytes: try SmallBytes(encoding: granted))
+      // The checks of one second fire with one log entry.
+      let rest = 1000 - UInt64(max(0, now.timeIntervalSince1970 * 1000)) % 1000
+      let delay = Self.claimCheckMilliseconds + rest
       run.effects = TurnEffects(timers: [
-        .init(name: "check", setting: (Self.claimCheckMilliseconds, IndexCall.check.invocation))
+        .init(name: "check", setting: (delay, IndexCall.check.invocation))
       ])
     case .check:
       guard let claim else { return }
@@ -78,7 +82,8 @@ extension ActorCluster {
     }
   }
 
-  /// Claims the unique values that a run adds, and has those that it drops released. A refusal fails the run.
+  /// Claims the unique values that a run adds, and has those that it drops released. A refusal fails the
+  /// run, but a visit returns it as an `IndexFailure`, so that the other indexes can be completed.
   nonisolated(nonsending) func settleIndexes(after run: MethodRun) async {
     let visit = run.visit.take()
     // Without indexes in this release, a change of the state removes the entries.
@@ -103,13 +108,11 @@ extension ActorCluster {
         throw ActorError(.tooLarge, actor, .notDone, "its indexed values exceed `commandBytesMax`")
       }
       let added = new.unique(notIn: visit == .reclaiming ? IndexEntries() : old)
-      if added.isEmpty { return }
-      run.turn.isReadOnly = false
-      run.turn.resume()
-      defer { run.turn.end() }
-      try await Turn.$current.withValue(run.turn) {
-        for entry in added { try await claim(entry, for: actor, namesOwner: visit != nil) }
-      }
+      if !added.isEmpty { try await claim(added, after: run, isVisit: visit != nil) }
+      guard visit != nil, !run.indexFailures.isEmpty else { return }
+      let failed = run.indexFailures.map(\.index)
+      run.newIndexEntries = new.filter { old.contains($0) || !failed.contains(IndexID(of: $0)) }
+      run.result = .value(try SmallBytes(encoding: run.indexFailures))
     } catch {
       let error = error as? ActorError ?? ActorError(.coding, actor, .notDone, "\(error)")
       run.result = .failure(
@@ -119,42 +122,23 @@ extension ActorCluster {
     }
   }
 
-  /// - Parameter namesOwner: False for a caller, who may show the error to a stranger.
   private nonisolated(nonsending) func claim(
-    _ entry: [UInt8], for actor: ActorAddress, namesOwner: Bool
+    _ entries: [[UInt8]], after run: MethodRun, isVisit: Bool
   ) async throws {
-    let claim = UniqueClaim.actor(for: entry)
-    var other: UniqueClaim?
-    for _ in 0..<Self.claimAttemptsMax {
-      let take = IndexCall.take(
-        type: ExactString(actor.type), key: ExactString(actor.key), replacing: other?.generation)
-      other = try await call(claim, take.invocation, nil).decoded()
-      guard let owner = other?.owner else { return }
-      // Its committed row needs no turn, so two actors that want each other's values do not deadlock.
-      if try await isCommitted(entry, of: owner) { break }
-      if options.plantedBug == .twoOwners { continue }
-      if try await call(owner, IndexCall.holds(claim: claim.key).invocation, nil).decoded() {
-        break
+    let turn = run.turn
+    turn.isReadOnly = false
+    turn.resume()
+    defer { turn.end() }
+    try await Turn.$current.withValue(turn) {
+      for entry in entries {
+        do { try await claim(entry, in: turn, namesOwner: isVisit) } catch let error as ActorError
+          where isVisit && error.code == .duplicateValue
+        {
+          run.indexFailures.append(
+            IndexFailure(index: IndexID(of: entry.rawSpan), reason: error.message))
+        }
       }
     }
-    let id = IndexID(of: entry.rawSpan)
-    let name = types[actor.type]?.indexes.first { $0.id == id }?.name ?? ""
-    throw ActorError(
-      .duplicateValue, actor, .notDone,
-      "\(namesOwner ? "\(other!.owner)" : "another actor") has the same value in the unique index "
-        + "\"\(name)\"")
-  }
-
-  private nonisolated(nonsending) func isCommitted(_ entry: [UInt8], of owner: ActorAddress)
-    async throws -> Bool
-  {
-    let row = RowKey.indexed + entry + [KeyRange.groupEnd] + owner.key.utf8
-    let request = IndexRequest(range: KeyRange(from: row, before: row + [0]), countMax: 1)
-    let shard = owner.key.shard(among: options.shards)
-    let call = Request(actor: .shard(shard), invocation: try request.invocation())
-    let page: IndexRequest.Page = try await submit(call, to: shard).decoded(
-      droppingUnknownFields: true)
-    return !page.rows.isEmpty
   }
 }
 

@@ -1,6 +1,6 @@
 import CycladesState
 
-/// An ``ActorIndex`` of any values, for ``DurableActor/indexes``.
+/// An ``ActorIndex`` of any values, for ``ActorSettings/indexes``.
 public protocol AnyActorIndex: Sendable {
   /// Unique among the indexes of its actor type.
   var name: String { get }
@@ -14,7 +14,7 @@ public protocol AnyActorIndex: Sendable {
 ///   typealias ActorSystem = ActorCluster
 ///   struct State: Codable { var email: String? }
 ///   static let email = ActorIndex<User, String>("email", unique: true) { $0.email }
-///   static let indexes: [any AnyActorIndex] = [email]
+///   static let indexes = [email]
 ///   var state = State()
 ///   distributed func setEmail(_ email: String) { state.email = email }
 /// }
@@ -27,17 +27,22 @@ public struct ActorIndex<Actor: DurableActor, Value: IndexValue>: AnyActorIndex 
   let id: IndexID
   /// `nil` if the app has conformed a type of its own.
   let coding: SortableCoding<Value>?
+  let replaced: (any AnyActorIndex)?
   private let value: @Sendable (Actor.State) -> Value?
 
-  /// Declares an index, which must also be listed in ``DurableActor/indexes``.
+  /// Declares an index, which must also be listed in ``ActorSettings/indexes``.
   ///
   /// - Parameters:
   ///   - name: Is stored. Choose a new one whenever `value` gives other results for the same states.
   ///   - unique: Whether a method fails with `duplicateValue` if another actor has its new value.
+  ///   - replacing: The index of the previous release, with its name and closure. It stays enforced, and
+  ///     answers the queries of this one until that is complete.
   ///   - value: Depends only on the state; `nil` leaves the actor out. A string has at most 1,024 bytes.
   public init(
-    _ name: String, unique: Bool = false, _ value: @escaping @Sendable (Actor.State) -> Value?
+    _ name: String, unique: Bool = false, replacing: (any AnyActorIndex)? = nil,
+    _ value: @escaping @Sendable (Actor.State) -> Value?
   ) {
+    replaced = replacing
     self.name = name
     self.value = value
     coding = (Value.self as? any SortableValue.Type).map { SortableCoding($0) }
@@ -59,6 +64,8 @@ struct SortableCoding<Value>: Sendable {
 }
 
 private protocol DefinedIndex {
+  var id: IndexID { get }
+  var replaced: (any AnyActorIndex)? { get }
   /// An `IndexDefinitions.Definition` for the state of its actor.
   func definition(for actor: Any.Type) -> Any?
 }
@@ -91,8 +98,18 @@ struct IndexDefinitions<Actor: DurableActor>: Sendable {
   private static var countMax: Int { 32 }
   private static var stringBytesMax: Int { 1024 }
 
-  init() {
-    let declared = Actor.indexes
+  init(keepsReplaced: Bool) {
+    var declared = DeclaredSettings(Actor.self).indexes
+    var position = 0
+    while keepsReplaced, position < declared.count {
+      if let old = (declared[position] as? any DefinedIndex)?.replaced,
+        case let id = (old as? any DefinedIndex)?.id,
+        !declared.contains(where: { ($0 as? any DefinedIndex)?.id == id })
+      {
+        declared.append(old)
+      }
+      position += 1
+    }
     let found = declared.map {
       ($0 as? any DefinedIndex)?.definition(for: Actor.self) as? Definition
     }
@@ -124,27 +141,46 @@ struct IndexDefinitions<Actor: DurableActor>: Sendable {
     return IndexEntries(bytes: SmallBytes(output.bytes))
   }
 
-  /// Throws for a value that cannot be indexed.
-  func check(_ entries: IndexEntries, of actor: ActorAddress) throws(ActorError) {
-    var error: ActorError?
+  /// Runs the closures of only these indexes.
+  func values(of state: Actor.State, in chosen: [IndexID]) -> IndexEntries {
+    var output = Reply()
+    for definition in all where chosen.contains(definition.index.id) {
+      definition.append(state, &output)
+    }
+    return IndexEntries(bytes: SmallBytes(output.bytes))
+  }
+
+  func subject(_ id: IndexID) -> String {
+    "its value for the index \"\(all.first { $0.index.id == id }?.index.name ?? "")\""
+  }
+
+  /// The values that cannot be indexed.
+  func failures(in entries: IndexEntries) -> [IndexFailure] {
+    var failures: [IndexFailure] = []
     entries.forEach { entry in
       // Without the ID, and the end of a string.
       let byteCount = entry.byteCount - 10
       guard entry.byteCount == 8 || byteCount > Self.stringBytesMax else { return }
       let id = IndexID(of: entry)
-      let subject = "its value for the index \"\(all.first { $0.index.id == id }!.index.name)\""
-      error =
+      let flaw =
         byteCount < 0
-        ? ActorError(.coding, actor, .notDone, "\(subject) is NaN, which has no order")
-        : ActorError(
-          .tooLarge, actor, .notDone,
-          "\(subject) has \(byteCount) bytes, above the limit of 1,024; index a prefix or a hash")
+        ? "is NaN, which has no order"
+        : "has \(byteCount) bytes, above the limit of 1,024; index a prefix or a hash"
+      failures.append(
+        IndexFailure(
+          index: id, code: byteCount < 0 ? .coding : .tooLarge, reason: "\(subject(id)) \(flaw)"))
     }
-    if let error { throw error }
+    return failures
   }
 }
 
 extension IndexEntries {
+  func without(_ failures: [IndexFailure]) -> IndexEntries {
+    if failures.isEmpty { return self }
+    let failed = failures.map(\.index)
+    return filter { !failed.contains(IndexID(of: $0)) }
+  }
+
   func filter(_ isKept: (RawSpan) -> Bool) -> IndexEntries {
     var output = Reply()
     forEach { if isKept($0) { output.append(sized: $0) } }

@@ -26,17 +26,24 @@ public struct IndexedKeys<Value: IndexValue>: AsyncSequence, Sendable {
   /// Or why the query cannot be made.
   fileprivate let plan: Result<(range: KeyRange, coding: SortableCoding<Value>), ActorError>
 
+  /// The same query of the index that this one replaces, if any.
+  fileprivate let replaced: [IndexedKeys]
+
   /// Begins the query.
   public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(query: self) }
 
   /// Fetches pages from the shards as it needs them. After an error, it tries that page again.
   public struct AsyncIterator: AsyncIteratorProtocol {
-    fileprivate let query: IndexedKeys
+    fileprivate var query: IndexedKeys
     fileprivate var merge: IndexMerge?
 
     /// The next key, or `nil` at the end.
     public mutating func next() async throws -> String? {
-      if merge == nil { merge = query.merge(try query.plan.get().range, countEstimate: 256) }
+      if merge == nil {
+        let begun = try await query.begin(countEstimate: 256)
+        query = begun.query
+        merge = begun.merge
+      }
       return try await merge!.next().map { try query.entry(of: $0).key }
     }
   }
@@ -49,8 +56,37 @@ public struct IndexedKeys<Value: IndexValue>: AsyncSequence, Sendable {
   public func page(limit: Int, after cursor: String? = nil) async throws -> Page {
     var range = try plan.get().range
     guard limit > 0 else { throw misuse("the limit of a page must be positive") }
-    if let cursor { range.skip(through: try row(of: cursor)) }
-    var merge = merge(range, countEstimate: limit)
+    guard let cursor else {
+      let begun = try await begin(countEstimate: limit)
+      return try await begun.query.page(of: begun.merge, limit: limit)
+    }
+    if let old = replaced.first, (try? row(of: cursor)) == nil {
+      return try await old.page(limit: limit, after: cursor)
+    }
+    range.skip(through: try row(of: cursor))
+    return try await page(of: merge(range, countEstimate: limit), limit: limit)
+  }
+
+  /// Begins with this index, or while that is incomplete with the one that it replaces.
+  private func begin(countEstimate: Int) async throws -> (query: IndexedKeys, merge: IndexMerge) {
+    var own = merge(try plan.get().range, countEstimate: countEstimate)
+    guard let old = replaced.first else { return (self, own) }
+    if try await own.beginIfComplete() { return (self, own) }
+    let earlier = try await old.beginWaiting(countEstimate: countEstimate)
+    // After a start or a restore, both become complete at once.
+    return try await own.beginIfComplete() ? (self, own) : earlier
+  }
+
+  private func beginWaiting(countEstimate: Int) async throws -> (
+    query: IndexedKeys, merge: IndexMerge
+  ) {
+    var begun = try await begin(countEstimate: countEstimate)
+    try await begun.merge.fetchDuePages()
+    return begun
+  }
+
+  private func page(of merge: IndexMerge, limit: Int) async throws -> Page {
+    var merge = merge
     var entries: [(key: String, value: Value)] = []
     var last: [UInt8] = []
     while let row = try await merge.next() {
@@ -144,9 +180,18 @@ private struct IndexMerge: Sendable {
     starved = Array(shards)
   }
 
-  mutating func next() async throws -> [UInt8]? {
+  mutating func beginIfComplete() async throws -> Bool {
+    do { try await fetchDuePages(waitsForFill: false) } catch let error as ActorError
+      where error.code == .indexIncomplete
+    {
+      return false
+    }
+    return true
+  }
+
+  mutating func fetchDuePages(waitsForFill: Bool = true) async throws {
     while case let due = starved.filter({ rows[$0].isEmpty && requests[$0] != nil }), !due.isEmpty {
-      for (shard, page) in try await fetch(due) {
+      for (shard, page) in try await fetch(due, waitMax: waitsForFill ? Self.fillWaitMax : .zero) {
         rows[shard] = page.rows[...]
         guard let rest = page.rest else {
           requests[shard] = nil
@@ -156,6 +201,10 @@ private struct IndexMerge: Sendable {
         requests[shard]!.countMax = min(2 * requests[shard]!.countMax, IndexRequest.countMax)
       }
     }
+  }
+
+  mutating func next() async throws -> [UInt8]? {
+    try await fetchDuePages()
     while let shard = starved.popLast() {
       if let row = rows[shard].popFirst() { heads.insert(Head(row: row, shard: shard)) }
     }
@@ -164,18 +213,22 @@ private struct IndexMerge: Sendable {
     return head.row
   }
 
-  private func fetch(_ shards: [Int]) async throws -> [(Int, IndexRequest.Page)] {
+  private func fetch(_ shards: [Int], waitMax: Duration) async throws -> [(Int, IndexRequest.Page)]
+  {
     try await withThrowingTaskGroup { [cluster, name] group in
       for shard in shards {
         let request = requests[shard]!
-        group.addTask { (shard, try await Self.fetch(request, name: name, from: shard, cluster)) }
+        group.addTask {
+          (shard, try await Self.fetch(request, name: name, from: shard, waitMax: waitMax, cluster))
+        }
       }
       return try await group.reduce(into: []) { $0.append($1) }
     }
   }
 
   private static func fetch(
-    _ request: IndexRequest, name: String, from shard: Int, _ cluster: ActorCluster
+    _ request: IndexRequest, name: String, from shard: Int, waitMax: Duration,
+    _ cluster: ActorCluster
   ) async throws -> IndexRequest.Page {
     let call = Request(actor: .shard(shard), invocation: try request.invocation())
     var waited = Duration.zero
@@ -183,7 +236,7 @@ private struct IndexMerge: Sendable {
       do {
         return try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true)
       } catch let error as ActorError {
-        guard error.code == .indexIncomplete, waited < min(fillWaitMax, cluster.options.callTimeout)
+        guard error.code == .indexIncomplete, waited < min(waitMax, cluster.options.callTimeout)
         else {
           var reason = error.message
           if error.code == .timeout, cluster.client?.link.isOutdated != true {
@@ -257,7 +310,7 @@ extension ActorCluster {
         types[Actor.self]?.indexes.contains(where: { $0.id == index.id }) == true
       else {
         throw misuse(
-          "needs its type in `actors`, and the index in `static let indexes: [any AnyActorIndex]`")
+          "needs its type in `actors`, and the index in `static let indexes`")
       }
       func bound(_ value: Value?) throws(ActorError) -> [UInt8] {
         var output = Reply()
@@ -276,8 +329,11 @@ extension ActorCluster {
       if lower != nil, first == last { range.group = first + [KeyRange.groupEnd] }
       return (range, coding)
     }
+    let replaced = (index.replaced as? ActorIndex<Actor, Value>).map {
+      keys($0, from: lower, to: upper, includesEnd: includesEnd, descending: descending)
+    }
     return IndexedKeys(
       cluster: self, type: Actor.typeName, name: index.name, index: index.id,
-      plan: Result(catching: plan))
+      plan: Result(catching: plan), replaced: replaced.map { [$0] } ?? [])
   }
 }

@@ -4,8 +4,8 @@ import CycladesState
 import CycladesTransport
 
 extension ActorCluster {
-  /// Checks that a release reads every type, state and timer of a backup, for example in an app's CI. It
-  /// starts no node, and runs no method.
+  /// Checks that a release reads every type, state and timer of a backup, and can fill its indexes, for
+  /// example in an app's CI. It starts no node, and runs no method.
   ///
   /// - Parameters:
   ///   - actors: As for `start`.
@@ -18,8 +18,8 @@ extension ActorCluster {
   ) async throws(ReplicationError) {
     let types = try ActorTypes(actors, options)
     try await types.checkMethods()
-    var reader = ReleaseReader(types, options)
-    reader.runsIndexes = true
+    let reader = ReleaseReader(types, options)
+    var owners: [[UInt8]: String] = [:]
     var (count, messages, seenTypes) = (0, [String](), Set<String>())
     let note = { (problem: ReleaseProblem?) in
       guard let problem else { return }
@@ -33,7 +33,7 @@ extension ActorCluster {
         defer { page.taken.set(.success(())) }
         for (actor, state) in page.states {
           if seenTypes.insert(actor.type).inserted { note(reader.problem(withType: actor.type)) }
-          note(await reader.problem(with: state, of: actor))
+          note(await reader.problem(with: state, of: actor, owners: &owners))
         }
         for (name, message) in page.timers { note(await reader.problem(withTimer: name, message)) }
       }

@@ -1,4 +1,5 @@
 import CycladesReplicated
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 
@@ -12,10 +13,14 @@ struct ReplicaScan: Sendable {
   private static let sampleKeyBytes = 1024, sampleCount = 64
   private static let pageKeyBytes = 32 << 10, pageCount = 512, pageBytesMax = 1 << 20
 
+  private typealias Row = (actor: ActorAddress, state: StoredState, entries: IndexEntries)
+
   /// The states of one type in a copy of a shard, a page at a time.
   private struct Pages: Sendable {
     let replica: ActorShard
     let type: String
+    /// Those whose stored entries are compared.
+    let indexes: [IndexID]
     /// Whether to leave out what is sealed.
     var skipsRuns = false
     var cursor: KeyCursor?
@@ -24,7 +29,21 @@ struct ReplicaScan: Sendable {
 
     var readsRuns: Bool { replica.cold != nil && !skipsRuns }
 
-    mutating func next(keyBytes: Int) throws -> [(key: String, state: StoredState)] {
+    var blocks: Bool { readsRuns || replica.cold != nil && !indexes.isEmpty }
+
+    mutating func next(keyBytes: Int) throws -> [Row] {
+      try nextStates(keyBytes: keyBytes).map { key, state in
+        let actor = ActorAddress(type: type, key: key)
+        guard !indexes.isEmpty else { return (actor, state, IndexEntries()) }
+        let name = Reply.bytes(actor.append)
+        let (entries, search) = replica.locateEntries(of: actor, name: name.rawSpan)
+        guard var search else { return (actor, state, entries) }
+        try search.finish()
+        return (actor, state, IndexEntries(bytes: search.value ?? .empty))
+      }
+    }
+
+    private mutating func nextStates(keyBytes: Int) throws -> [(key: String, state: StoredState)] {
       guard readsRuns else {
         let page = replica.states.states(ofType: type, from: cursor, keyBytesTarget: keyBytes)
         cursor = page.next
@@ -47,10 +66,8 @@ struct ReplicaScan: Sendable {
   }
 
   /// `nil` if a run is damaged, or the node has stopped.
-  private nonisolated(nonsending) func next(of pages: inout Pages, keyBytes: Int) async
-    -> [(key: String, state: StoredState)]?
-  {
-    guard pages.readsRuns else { return try? pages.next(keyBytes: keyBytes) }
+  private nonisolated(nonsending) func next(of pages: inout Pages, keyBytes: Int) async -> [Row]? {
+    guard pages.blocks else { return try? pages.next(keyBytes: keyBytes) }
     let read = await runtime.offload { [pages] in
       var pages = pages
       return (page: try? pages.next(keyBytes: keyBytes), rest: pages)
@@ -85,19 +102,21 @@ struct ReplicaScan: Sendable {
       if let problem = await reader.problem(withTimer: name, message) { return problem }
     }
     guard let replica = await read({ $0.state }) else { return nil }
+    if let problem = reader.problem(withIndexesOf: replica) { return problem }
     for type in replica.countByType.keys.sorted() {
       if let problem = reader.problem(withType: type) { return problem }
       guard byteCounts[type, default: 0] < bytesMax else { continue }
-      var pages = Pages(replica: replica, type: type)
+      let indexes = reader.keptIndexes(of: type, in: replica)
+      var pages = Pages(replica: replica, type: type, indexes: indexes)
       let page = await next(of: &pages, keyBytes: Self.sampleKeyBytes)
-      for (key, state) in page ?? [] where byteCounts[type, default: 0] < bytesMax {
-        let (actor, part) = (
-          ActorAddress(type: type, key: key), state.truncated(toEntries: Self.sampleCount)
-        )
+      for (actor, state, entries) in page ?? [] where byteCounts[type, default: 0] < bytesMax {
+        // The closure of an index may rely on entries that a part lacks.
+        let part = indexes.isEmpty ? state.truncated(toEntries: Self.sampleCount) : state
         byteCounts[type, default: 0] += part.byteCount
         // A type may check its collections against each other, so only the whole state decides.
-        if await reader.problem(with: part, of: actor) != nil,
-          let problem = await reader.problem(with: state, of: actor)
+        if await reader.problem(with: part, of: actor, indexes: indexes, stored: entries) != nil,
+          let problem = await reader.problem(
+            with: state, of: actor, indexes: indexes, stored: entries)
         {
           return problem
         }
@@ -106,8 +125,8 @@ struct ReplicaScan: Sendable {
     return nil
   }
 
-  /// Reads everything, and calls `pause` between pages. It ends early if the task is cancelled, and returns
-  /// false if it could not read a run.
+  /// Reads everything, has the leader correct outdated index entries, and calls `pause` between pages. It
+  /// ends early if the task is cancelled, and returns false if it could not read a run.
   nonisolated(nonsending) func forEachProblem(
     skipsRuns: Bool, pause: nonisolated(nonsending) () async -> Void,
     _ body: (ReleaseProblem) -> Void
@@ -115,11 +134,19 @@ struct ReplicaScan: Sendable {
     guard let replica = await read({ $0.state }) else { return false }
     for type in replica.countByType.keys.sorted() {
       reader.problem(withType: type).map(body)
-      var pages = Pages(replica: replica, type: type, skipsRuns: skipsRuns)
+      let indexes = reader.keptIndexes(of: type, in: replica)
+      var pages = Pages(replica: replica, type: type, indexes: indexes, skipsRuns: skipsRuns)
       while reader.types[type] != nil, !Task.isCancelled, !pages.isFinished {
         guard let page = await next(of: &pages, keyBytes: Self.pageKeyBytes) else { return false }
-        for (key, state) in page where !Task.isCancelled {
-          await reader.problem(with: state, of: ActorAddress(type: type, key: key)).map(body)
+        for (actor, state, entries) in page where !Task.isCancelled {
+          guard
+            let problem = await reader.problem(
+              with: state, of: actor, indexes: indexes, stored: entries)
+          else { continue }
+          body(problem)
+          guard case .changedIndex = problem else { continue }
+          let visit = Request(actor: actor, invocation: IndexCall.visit(reclaims: false).invocation)
+          _ = await runtime.ask(visit, of: shard)
         }
         await pause()
       }

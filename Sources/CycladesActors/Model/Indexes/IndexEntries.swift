@@ -43,6 +43,14 @@ struct IndexEntries: Sendable {
     return found
   }
 
+  /// The indexes in which the two have different entries, or only one has any.
+  func differingIndexes(from other: IndexEntries) -> [IndexID] {
+    var found = Set<IndexID>()
+    forEach { if !other.contains($0) { found.insert(IndexID(of: $0)) } }
+    other.forEach { if !contains($0) { found.insert(IndexID(of: $0)) } }
+    return found.sorted()
+  }
+
   static func forEach(in bytes: RawSpan, _ body: (RawSpan) -> Void) {
     var input = ByteReader(bytes)
     while let size = input.read(UInt32.self), let entry = input.readSpan(byteCount: Int(size)) {
@@ -55,6 +63,15 @@ struct IndexEntries: Sendable {
     forEach(in: bytes) { if $0.hasSameBytes(as: entry) { isFound = true } }
     return isFound
   }
+}
+
+/// Why an actor cannot have its entry in one index.
+struct IndexFailure: Codable, Sendable {
+  private enum CodingKeys: CodingKey { case index, reason }
+
+  let index: IndexID
+  var code = ActorError.Code.duplicateValue
+  let reason: String
 }
 
 /// How a run changes its actor's entries. In a batch it follows the run's commit, which `apply` could not

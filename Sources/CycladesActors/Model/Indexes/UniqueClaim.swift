@@ -4,7 +4,7 @@ import CycladesState
 /// The state of the built-in actor that grants one value of a unique index to one owner at a time.
 ///
 /// A run takes the claim before it commits, and so may never commit. A claim therefore says only who
-/// *may* have the value, and the owner knows in its own turn whether it does.
+/// *may* have the value, and a `ClaimInquiry` tells whether it does.
 struct UniqueClaim: Codable, Sendable {
   let type: ExactString
   let key: ExactString
@@ -36,7 +36,7 @@ enum IndexCall: Codable, Sendable {
   case holds(claim: String)
   /// To an owner, which releases a claim whose value it does not have.
   case verify(claim: String, generation: UInt64)
-  /// To any actor, whose entries it brings up to date.
+  /// To any actor, whose entries it brings up to date. Gives its `IndexFailure`s, if it has any.
   case visit(reclaims: Bool)
 
   static let method = "#index"

@@ -17,6 +17,9 @@ package protocol ShardAccess<State>: AnyObject {
   /// The lowest app version that the releases of the nodes declare; `nil` while one is unreachable.
   var lowestDeclaredVersion: Int? { get }
 
+  /// Whether all nodes know the formats of cluster version 9, for good.
+  var usesLatestFormats: Bool { get }
+
   var runStatus: RunStatus { get }
 
   func runCounters(of shard: UInt32) -> RunCounters

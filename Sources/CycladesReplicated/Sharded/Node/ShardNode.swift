@@ -214,6 +214,7 @@ extension ShardNode: ShardAccess {
   func leader(of shard: UInt32) -> NodeID? { host.leader(of: shard) }
   func knownLeader(of shard: UInt32) -> NodeID? { host.leader(ofReplica: shard) }
   func term(of shard: UInt32) -> UInt64? { host.ballot(leading: shard).map { UInt64($0.round) } }
+  var usesLatestFormats: Bool { host.allRunCurrentRelease }
   var runStatus: RunStatus { host.runStatus }
   func runCounters(of shard: UInt32) -> RunCounters { host.runCounters(of: shard) }
   var reachableNodes: [NodeID] { host.reachableNodes.sorted() }

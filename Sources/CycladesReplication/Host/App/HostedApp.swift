@@ -125,7 +125,7 @@ extension ReplicaHost {
   /// Whether every node that can take part in the cluster knows this release's app formats. It
   /// becomes true at a different time on each node, so `apply` must not depend on it: log a command
   /// that switches formats, and that older releases cannot decode.
-  package var allRunCurrentRelease: Bool { app?.gate?.isOpen ?? true }
+  package var allRunCurrentRelease: Bool { app?.gate?.isOpen ?? false }
 
   package var runStatus: RunStatus { app?.runs?.status ?? RunStatus() }
 

@@ -55,6 +55,7 @@ struct TreeEncoder: PooledCoder, ~Copyable {
   private let containers = ContainerCache()
   private let reference: Immortal<TreeEncoder>
   private let referenceScope = Immortal<ReferenceScope> { _ in .none }
+  private let doubts = Immortal<Doubts> { _ in Doubts() }
   private let losslessTypes = ConformanceCache<any (LosslessCodable & FastCodable).Type>()
   /// For codecs that users write.
   let reply = Immortal<Reply> { _ in Reply() }
@@ -64,7 +65,12 @@ struct TreeEncoder: PooledCoder, ~Copyable {
   @inline(__always) func encode(_ value: some Encodable, to output: inout FastEncoder) throws {
     defer { reset() }
     referenceScope.value = output.referenceScope
+    if output.doubts.all != nil { doubts.value.all = [] }
     try write(value, in: -1, position: nil, to: &output)
+    if doubts.value.hasAny {
+      output.doubts.hasAny = true
+      output.doubts.all? += doubts.value.all ?? []
+    }
   }
 
   /// Builds the tree of a value or of a collection's element, writes it, and removes it.
@@ -95,6 +101,7 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     scratch.removeAll()
     items.removeAll()
     conflicts.removeAll()
+    doubts.value = Doubts()
     if !nestedFields.value.isEmpty { nestedFields.value = [:] }
   }
 
@@ -116,6 +123,12 @@ struct TreeEncoder: PooledCoder, ~Copyable {
   }
 
   func encodeNil(at node: Int) throws {
+    var depth = 0
+    while depth < calls.count, calls[calls.count - 1 - depth] == node { depth += 1 }
+    // A record leaves out its absent fields, so a `nil` there may be inside an optional already.
+    if depth > (nodes[node].parent >= 0 && nodes[node].position < 0 ? 0 : 1) {
+      doubts.value.note(.nestedNil(depth: depth, field: path(to: node).fieldName))
+    }
     put(.null)
     try set(node, .scalar, from: scratch.count - 1)
   }
@@ -196,6 +209,9 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     if let type = collectionTypes[Value.self], nodes[node].kind == .empty {
       if let large = referred(value) { return set(node, to: DeferredReference(collection: large)) }
       if let collection = type.deferring(value) { return set(node, to: collection) }
+    }
+    if case let actual = type(of: value), actual != Value.self {
+      doubts.value.note(.subclass(actual, of: Value.self, field: path(to: node).fieldName))
     }
     calls.append(node)
     defer { calls.truncate(to: calls.count - 1) }

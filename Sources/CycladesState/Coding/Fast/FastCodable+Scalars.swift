@@ -87,7 +87,10 @@ extension String: FastCodable {
 extension Optional: FastCodable where Wrapped: FastCodable {
   /// Writes the wrapped value, or the tag of `nil`.
   @inlinable @inline(__always) public func fastEncode(to encoder: inout FastEncoder) throws {
-    if let self { try self.fastEncode(to: &encoder) } else { encoder.append(.null) }
+    guard let self else { return encoder.append(.null) }
+    let start = encoder.count
+    try self.fastEncode(to: &encoder)
+    if encoder.hasOnlyNil(since: start) { encoder.noteNestedNil() }
   }
 
   /// Reads the tag of `nil`, or the wrapped value.

@@ -18,6 +18,7 @@
   @usableFromInline var referenceScope = ReferenceScope.none
   /// Made for the first reference.
   @usableFromInline var references: ReferenceTable?
+  @usableFromInline var doubts = Doubts()
 
   @inlinable @inline(__always) init(_ buffer: UnsafeMutableRawBufferPointer) {
     unsafe start = buffer.baseAddress.unsafelyUnwrapped
@@ -47,6 +48,12 @@
   // MARK: Bytes
 
   package var byteCount: Int { count }
+
+  /// Whether a `nil` is all that was written since the encoder had so many bytes.
+  @inlinable @inline(__always) func hasOnlyNil(since offset: Int) -> Bool {
+    unsafe count == offset &+ 1
+      && start.load(fromByteOffset: offset, as: UInt8.self) == Format.Tag.null.byte
+  }
 
   @inlinable @inline(__always) mutating func reserve(_ byteCount: Int) {
     if byteCount > capacity &- count { grow(by: byteCount) }

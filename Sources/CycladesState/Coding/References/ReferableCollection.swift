@@ -87,6 +87,7 @@ extension StateCodec {
       if !known.isEmpty { encoder.references = ReferenceTable(known) }
       try write(value, &encoder)
       let collections = encoder.references?.collections ?? []
+      if encoder.doubts.hasAny { try checkDoubts(in: value, referring: scope, to: collections) }
       return try encoder.withBytes { try body($0, collections) }
     }
   }

@@ -1,7 +1,7 @@
 import CycladesState
 
-/// The state that `delete()` has removed, to tell whether the method then sets another.
-enum DeletedState: Sendable {
+/// A state as it once was, to tell whether it has changed since.
+enum ComparableState: Sendable {
   /// Of a state that may change through a reference.
   case encoded(SmallBytes)
   case copy(any Sendable)
@@ -18,26 +18,15 @@ enum DeletedState: Sendable {
     case .encoded(let bytes): return try Self.bytes(of: state, codec).elementsEqual(bytes)
     case .copy(let copy):
       // In an array, because a cast would unwrap an optional state.
-      let deleted = (copy as! [State])[0]
-      if (try? Self.areIdentical(deleted, state)) == true { return true }
+      let earlier = (copy as! [State])[0]
+      if (try? StateCodec<State>.codable().sharesEncoding(earlier, state)) == true { return true }
       let bytes = try Self.bytes(of: state, codec)
       do {
-        return try StateCodec<State>.codable().withBytes(of: deleted, atMost: bytes.count) { old in
+        return try StateCodec<State>.codable().withBytes(of: earlier, atMost: bytes.count) { old in
           bytes.withBytes { $0.hasSameBytes(as: old) }
         } == true
       } catch {
-        return (try? codec.bytes(of: deleted))?.elementsEqual(bytes) == true
-      }
-    }
-  }
-
-  /// Compares without encoding the entries of durable collections.
-  private static func areIdentical<State: Codable & Sendable>(_ a: State, _ b: State) throws -> Bool
-  {
-    let codec = StateCodec<State>.codable()
-    return try codec.withBytes(of: a, referring: .durable) { first, collections in
-      try codec.withBytes(of: b, referring: .durable, known: collections) { second, _ in
-        first.hasSameBytes(as: second)
+        return (try? codec.bytes(of: earlier))?.elementsEqual(bytes) == true
       }
     }
   }
