@@ -23,22 +23,7 @@ from modules import BUILD, Modules, dependency_modules, run
 
 Node = dict[str, Any]
 
-_BEFORE_SECOND_ROW = (
-    "Self : Swift.SendableMetatype, Self.Key : Swift.Decodable, Self.Key : Swift.Encodable, Self.Key : "
-    "Swift.SendableMetatype, Self.Output : Swift.Decodable, Self.Output : Swift.Encodable, Self.Row : "
-    "Swift.Decodable, "
-)
-_AFTER_SECOND_ROW = (
-    "Self.Value : Swift.Decodable, Self.Value : Swift.Encodable, Self.Value : Swift.SendableMetatype"
-)
-# What the digester reports although programs still compile.
-COMPATIBLE: set[str] = {
-    # The associated type has a default.
-    (
-        f"Protocol TypedJob has generic signature change from <{_BEFORE_SECOND_ROW}{_AFTER_SECOND_ROW}> "
-        f"to <{_BEFORE_SECOND_ROW}Self.SecondRow : Swift.Decodable, {_AFTER_SECOND_ROW}>"
-    ),
-}
+INTENDED: set[str] = set(Path(__file__).with_name("api-changes.txt").read_text().splitlines())
 
 
 def checkout(revision: str) -> Path:
@@ -156,9 +141,10 @@ def main(revision: str, is_all_traits_only: bool) -> None:
         after = public_api(Modules(new, new_traits, BUILD / label, dependencies))
         for name, api in before.items():
             current = with_reexports(name, before, after)
-            errors += [f"error: {name} ({label}): {line}" for line in breaks(api, current) if line not in COMPATIBLE]
+            errors += [f"error: {name} ({label}): {line}" for line in breaks(api, current) if line not in INTENDED]
     if errors:
-        sys.exit("\n".join([*errors, f"Code written for {revision} may no longer compile. Restore these declarations."]))
+        advice = "Restore these declarations, or list them in .ci/api-changes.txt and give each an upgrade step."
+        sys.exit("\n".join([*errors, f"Code written for {revision} may no longer compile. {advice}"]))
     print(f"The public API of {len(old.libraries)} libraries is compatible with {revision}.")
 
 

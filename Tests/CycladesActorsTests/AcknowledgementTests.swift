@@ -108,8 +108,8 @@ distributed actor Purse: DurableActor {
     try await schedule("interest", after: .seconds(1)) { try await $0.add(1) }
   }
 
-  distributed func close(reopeningWith cents: Int?) throws -> Int {
-    try deleteAndReset()
+  distributed func close(reopeningWith cents: Int?) async throws -> Int {
+    try await deleteAndReset()
     if let cents { state = cents }
     return state
   }

@@ -51,7 +51,7 @@ distributed actor Cart: DurableActor {
   }
 
   distributed func fail() throws { throw Opaque() }
-  distributed func checkOut() throws { try deleteAndReset() }
+  distributed func checkOut() async throws { try await deleteAndReset() }
 
   distributed func hang() async {
     state["hung"] = 1

@@ -33,9 +33,9 @@ distributed actor NumberList: DurableActor {
     mark("sent \(key)")
   }
 
-  distributed func drain() throws -> [Int] {
+  distributed func drain() async throws -> [Int] {
     let numbers = state
-    try deleteAndReset()
+    try await deleteAndReset()
     return numbers
   }
 

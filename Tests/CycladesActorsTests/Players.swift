@@ -18,7 +18,7 @@ distributed actor PlainPlayer: DurableActor {
 
   distributed func card() -> PlayerCard { state }
   distributed func set(_ card: PlayerCard) { state = card }
-  distributed func leave() throws { try deleteAndReset() }
+  distributed func leave() async throws { try await deleteAndReset() }
 }
 
 distributed actor Player: DurableActor {
@@ -36,7 +36,7 @@ distributed actor Player: DurableActor {
 
   distributed func card() -> PlayerCard { state }
   distributed func set(_ card: PlayerCard) { state = card }
-  distributed func leave() throws { try deleteAndReset() }
+  distributed func leave() async throws { try await deleteAndReset() }
 }
 
 distributed actor Room: DurableActor {

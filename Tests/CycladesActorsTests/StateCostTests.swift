@@ -69,7 +69,7 @@ distributed actor DurableLog: DurableActor {
   distributed func count() -> Int { state.current.count { _ in true } }
   distributed func add(_ numbers: Range<Int>) { state.current += numbers.map(Counted.init) }
   distributed func freeze() throws { try cancelAllTimers() }
-  distributed func close() throws { try deleteAndReset() }
+  distributed func close() async throws { try await deleteAndReset() }
 
   distributed func edit(_ edit: Edit, fails: Bool = false) throws {
     switch edit {

@@ -26,9 +26,9 @@ distributed actor Bookcase: DurableActor {
   var state = State()
 
   /// Returns the state before the step.
-  distributed func change(_ step: Int, _ number: Int) throws -> String {
+  distributed func change(_ step: Int, _ number: Int) async throws -> String {
     let before = state.summary
-    if step < 0 { try deleteAndReset() } else { state.apply(step, number) }
+    if step < 0 { try await deleteAndReset() } else { state.apply(step, number) }
     return before
   }
 

@@ -45,6 +45,12 @@ distributed actor Tariff: DurableActor {
   }
 }
 
+distributed actor Revised: DurableActor {
+  typealias ActorSystem = ActorCluster
+  var state = [0] { didSet { state[0] += 1 } }
+  distributed func touch() {}
+}
+
 private distributed actor MistypedIndexes: DurableActor {
   typealias ActorSystem = ActorCluster
   static let indexes = ["email"]
@@ -77,6 +83,12 @@ private distributed actor MistypedLimit: DurableActor {
       let error = await #expect(throws: ReplicationError.self) { try await InMemoryActors([type]) }
       #expect(error?.description.contains(name) == true)
     }
+  }
+
+  @Test func anObserverThatChangesTheStateIsRefused() async throws {
+    let cluster = try await InMemoryActors([Revised.self]).cluster
+    await expectFailure(.misuse) { try await cluster.actor(Revised.self, "a").touch() }
+    await cluster.stop()
   }
 
   @Test func aChangeAfterItsMethodIsUndone() async throws {

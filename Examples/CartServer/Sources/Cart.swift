@@ -35,5 +35,5 @@ distributed actor Cart: DurableActor {
   /// Fails with `duplicateValue` if another cart has it.
   distributed func setEmail(_ email: String) { state.email = email }
 
-  distributed func discard() throws { try deleteAndReset() }
+  distributed func discard() async throws { try await deleteAndReset() }
 }

@@ -84,6 +84,10 @@ struct ActorOutcomes: RouterMiddleware {
       throw HTTPError(.badRequest, message: "\(error)")
     } catch let error as ActorError where error.code == .duplicateValue {
       throw HTTPError(.conflict, message: "another cart has this email")
+    } catch let error as ActorError where error.code == .keyReused {
+      throw HTTPError(.unprocessableContent, message: "this key belongs to another request")
+    } catch let error as ActorError where error.code == .erased {
+      throw HTTPError(.gone, message: "the request was done, and the cart has been deleted since")
     } catch let error as ActorError {
       throw HTTPError(
         error.outcome == .notDone ? .serviceUnavailable : .gatewayTimeout, message: "\(error)")

@@ -93,7 +93,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     lazyFailure = isReadable && !shared.decodesEagerly.load(ordering: .relaxed) ? .init() : nil
     self.shared = shared
     isStored = stored != nil
-    memory = await Self.memory(shared, in: cluster)
+    memory = try await Self.memory(shared, in: cluster)
     actor = Actor(actorSystem: cluster)
     guard let stored else {
       let constant = try await constantInitial(in: cluster)
@@ -139,9 +139,17 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   }
 
   /// Asks a spare instance, because the access runs the property's observers.
-  private static func memory(_ shared: Shared, in cluster: ActorCluster) async -> StateMemory? {
+  private static func memory(_ shared: Shared, in cluster: ActorCluster) async throws
+    -> StateMemory?
+  {
     if let known = shared.memory.withLock({ $0 }) { return known }
-    let memory = await Actor(actorSystem: cluster).whenLocal { StateMemory(of: &$0.state, in: $0) }!
+    let memory = try await Actor(actorSystem: cluster).whenLocal { [codec = shared.codec] in
+      let before = try? ComparableState($0.state, codec)
+      let isComparable = (try? before?.equals($0.state, codec)) == true
+      let memory = StateMemory(of: &$0.state, in: $0)
+      if isComparable, (try? before?.equals($0.state, codec)) == false { throw ChangingObserver() }
+      return memory
+    }!
     shared.memory.withLock { $0 = .some(memory) }
     return memory
   }
@@ -294,3 +302,6 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
 }
 
 private struct ForbiddenChange: Error {}
+
+/// An assignment to `state` changes it, so each activation would.
+struct ChangingObserver: Error {}

@@ -160,6 +160,12 @@ final class ActorType: Sendable {
             && !shared.migrating.withLock { $0.contains(.init(run.turn.actor.key)) })
         run.instance = instance
       }
+    } catch is ChangingObserver {
+      run.handler.isExcused = true
+      return run.result = .failure(
+        .misuse,
+        "the observer of its `state` changes that, also at each activation; observe a field instead"
+      )
     } catch {
       cluster.releaseCheck?.recheck(shardOf: run.turn.actor)
       run.handler.isExcused = true

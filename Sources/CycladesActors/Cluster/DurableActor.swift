@@ -130,17 +130,16 @@ extension DurableActor {
   /// as new.
   ///
   /// If the method then changes `state`, that is stored.
-  public func deleteAndReset() throws {
+  public func deleteAndReset() async throws {
     try removeStored(erases: true)
-    let initialState = withoutHop { (fresh: isolated Self, _: Void, _: Void) in fresh.state }
-    state = try initialState(Self(actorSystem: actorSystem), (), ())
+    state = await Self(actorSystem: actorSystem).whenLocal { $0.state }!
     Turn.current?.noteDeletion(of: try ComparableState(state, Self.stateCodec))
   }
 
   /// It left `state` as it was, so a later assignment of the same value was lost.
   @available(
     *, unavailable,
-    message: "use deleteAndReset(), which gives `state` its initial value; read what you need first"
+    message: "use `try await deleteAndReset()`, which resets `state`; read what you need first"
   )
   public func delete() throws {}
 
