@@ -34,7 +34,8 @@ enum {
 };
 
 bool cyc_tls_is_about_secret(int64_t result) {
-  return result >= CYC_TLS_SECRET_REJECTED && result <= CYC_TLS_REQUIRED;
+  return (result >= CYC_TLS_SECRET_REJECTED && result <= CYC_TLS_REQUIRED) ||
+         result == SSL_R_WRONG_VERSION_NUMBER;
 }
 
 void cyc_tls_describe(int64_t result, char *out, size_t capacity) {
@@ -60,7 +61,8 @@ void cyc_tls_describe(int64_t result, char *out, size_t capacity) {
   } else if (result & CYC_TLS_VERDICT) {
     words = X509_verify_cert_error_string((long)(result & ~CYC_TLS_VERDICT));
   } else if (result == SSL_R_WRONG_VERSION_NUMBER) {
-    words = "the peer is not using TLS: it has no secret and no certificate";
+    words = "the peer is not using TLS: it has no secret and no certificate. Connect without them, "
+            "or allow plaintext with CYCLADES_INSECURE=1";
   } else if (result > 0) {
     words = ERR_reason_error_string(ERR_PACK(ERR_LIB_SSL, 0, (unsigned long)result));
   }

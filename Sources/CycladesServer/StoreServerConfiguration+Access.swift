@@ -5,6 +5,12 @@ extension StoreServerConfiguration {
   /// verified the certificate of every client.
   var isProtected: Bool { !isInsecure && tls?.paths.roots == nil }
 
+  /// Whether other machines reach a client port, but these settings give them no way to log in.
+  package var lacksLogin: Bool {
+    isProtected && password == nil && usersFile == nil
+      && !(plainListen.isLoopback && clusterListen.isLoopback)
+  }
+
   /// The host names by which this node is configured.
   package var ownNames: [String] {
     let addresses = [peers[node], peerListen, clusterListen, plainListen, sentinelListen]

@@ -143,7 +143,7 @@ private final class NodeExchange: Endpoint {
   }
 
   private func refusal(_ text: String) -> ServerError {
-    let advice = text.hasPrefix("NOAUTH") ? " Set CYCLADES_PASSWORD, or use --secret-file." : ""
+    let advice = text.hasPrefix("NOAUTH") ? " Set CYCLADES_PASSWORD, or use --secret-file" : ""
     return ServerError(
       .refused, "\(address) refuses \(words.joined(separator: " ")): \(text)\(advice)")
   }

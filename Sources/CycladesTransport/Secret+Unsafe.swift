@@ -16,10 +16,10 @@ public struct Secret: Sendable, CustomStringConvertible, CustomReflectable {
   /// A recorded handshake lets anyone test guesses, so a secret must be too long to guess.
   private static let lengthMin = 32
   private static let fileBytesMax = 4096
-  private static let advice = "Make one with 'openssl rand -hex 32 > FILE'"
+  private static let advice = "'openssl rand -hex 32' prints a new secret"
 
   /// Reads a file of up to four secrets, one a line, of at least 32 characters each. Empty lines,
-  /// lines that begin with `#`, and white space around a secret are ignored.
+  /// comments that begin with `#`, and white space or quotes around a secret are ignored.
   ///
   /// - Throws: `.invalidConfiguration`, naming the file and the problem.
   public init(file: String) throws(TransportError) {
@@ -49,9 +49,8 @@ public struct Secret: Sendable, CustomStringConvertible, CustomReflectable {
     var raw = cyc_secrets()
     let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
     for (index, whole) in lines.enumerated() {
-      var line = whole.drop { $0.isWhitespace || $0 == "\u{FEFF}" }
-      while line.last?.isWhitespace == true { line = line.dropLast() }
-      if line.isEmpty || line.hasPrefix("#") { continue }
+      let line = Self.secret(in: whole)
+      if line.isEmpty { continue }
       guard line.count >= Self.lengthMin else {
         throw refusal(
           "is too short in line \(index + 1): a secret has \(Self.lengthMin) characters or more")
@@ -67,12 +66,26 @@ public struct Secret: Sendable, CustomStringConvertible, CustomReflectable {
     self.raw = raw
   }
 
+  /// A line without its comment, and without the white space and quotes around the rest.
+  private static func secret(in whole: Substring) -> Substring {
+    var line = whole.drop { $0.isWhitespace || $0 == "\u{FEFF}" }
+    let comment = zip(line.indices, " " + line).first { line[$0] == "#" && $1.isWhitespace }
+    if let comment { line = line[..<comment.0] }
+    while line.last?.isWhitespace == true { line = line.dropLast() }
+    let isQuoted = line.count > 1 && line.first == line.last && "\"'".contains(line.first!)
+    return isQuoted ? line.dropFirst().dropLast() : line
+  }
+
   /// The file's first bytes: one more than it may have.
   private static func read(_ path: String) throws(TransportError) -> [UInt8] {
     func failure() -> TransportError {
       let number = errno
+      // It may be the secret itself, which is to stay out of the log.
+      let mayBeSecret =
+        number == ENOENT && path.count >= lengthMin && path.first != "/" && !path.contains(".")
+      let name = mayBeSecret ? "\(path.prefix(4))… (give a path, not the secret)" : path
       return TransportError(
-        .invalidConfiguration, "cannot read the secret file \(path)", errno: number)
+        .invalidConfiguration, "cannot read the secret file \(name)", errno: number)
     }
     guard let file = unsafe fopen(path, "re") else { throw failure() }
     defer { unsafe fclose(file) }

@@ -142,7 +142,11 @@ extension TransportTests {
 
     @Test("a file as people save it has the same secret")
     func savedFiles() async throws {
-      for text in ["\u{FEFF}\(Self.old)\r\n", "# of today\n\n  \(Self.old)\t\n\n"] {
+      let texts = [
+        "\u{FEFF}\(Self.old)\r\n", "# of today\n\n  \(Self.old)\t\n\n", "\(Self.old) # new",
+        "\"\(Self.old)\"\n", "'\(Self.old)'\t# new\n",
+      ]
+      for text in texts {
         #expect(try await exchange(from: side(text), to: side(Self.old)) == "secret")
       }
     }
@@ -155,6 +159,7 @@ extension TransportTests {
         do { return "accepted \(try Secret(file: path))" } catch { return "\(error)" }
       }
       #expect(refusal(file.path).contains("\(file.path): No such file"))
+      #expect(refusal(Self.old).contains("give a path") && !refusal(Self.old).contains(Self.old))
       #expect(refusal("/").contains("Is a directory"))
       #expect(refusal("/dev/zero").contains("longer than"))
       let contents = [

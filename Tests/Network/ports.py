@@ -107,9 +107,14 @@ class PortTest(unittest.TestCase):
             node.wait()
             wait_for(lambda: not open_ports(2), "the ports to close")
 
-        start(1, "first", SECRET_FILE="right")
+        first = start(1, "first", SECRET_FILE="right")
         second = start(2, "second", SECRET_FILE="right")
         wait_for(lambda: get("/readyz")[0] == 200, "the cluster")
+        for _ in range(200):
+            with socket.create_connection((host(1), PEER), timeout=20) as connection:
+                connection.sendall(bytes(24))
+                connection.recv(7)
+        self.assertLess(first.log.read_text().count("connection refused"), 20)
         self.check_closed(PEER)
         stop(second)
         wait_for(lambda: get("/readyz")[0] == 503, "the loss of the quorum")
@@ -138,6 +143,7 @@ class PortTest(unittest.TestCase):
             wait_for(lambda: get("/readyz")[0] == 200, "the node")
             for path in ("/", "/status.json", "/metrics"):
                 self.assertEqual(get(path)[0], 200 if is_open else 403, path)
+            self.assertEqual("admits anyone" in node.log.read_text(), is_open)
             check(is_open)
             node.kill()
             node.wait()
@@ -192,6 +198,7 @@ class Server(PortTest):
                     connection.sendall(b"SENTINEL MASTERS\r\n" if name == "sentinel" else b"DBSIZE\r\n")
                     answer = connection.recv(4096)
                 self.assertRegex(answer, b"^[*:]" if is_open else b"^-DENIED.*password", name)
+            self.assertEqual("are refused" in self.started[-1].log.read_text(), not is_open)
 
         flags = [f"--{name}={host(1)}:{port}" for name, port in (REDIS_PORTS | {"http": HTTP}).items()]
         self.check_no_password(CYCLADES, "serve", "--id=1", "--data=data", f"--peers={ALONE}", *flags, check=check)

@@ -74,6 +74,13 @@ struct ServeCommand: AsyncParsableCommand {
         the --join address answers
         """, metadata: ["reason": "\(error)"])
     }
+    if configuration.lacksLogin {
+      logger.warning(
+        """
+        without --password-file or --users-file, clients on other machines are refused, unless a \
+        command has given their user a password
+        """)
+    }
     if let addresses = server.addresses {
       let ports: [String?] = [
         "any client on \(addresses.plain)", "cluster clients on \(addresses.cluster)",

@@ -67,9 +67,8 @@ enum Refusals {
   /// Protected mode's error, with Redis' code.
   static func withoutPassword(_ user: String) -> String {
     "DENIED The user '\(user)' has no password, so only clients on loopback may use it. Start the "
-      + "nodes with --password-file, --users-file or --tls-client-roots, or run CONFIG SET "
-      + "requirepass on loopback. To serve other machines without a password, start them with "
-      + "--insecure."
+      + "nodes with --password-file, --users-file or --tls-client-roots. To serve other machines "
+      + "without a password, start them with --insecure."
   }
 
   static func outOf(_ resource: Admission.Resource?, _ reply: inout Reply) {

@@ -4,6 +4,8 @@ internal import Logging
 /// thread.
 public final class FrameFaults {
   private var counts: [SealedFrame.Fault: Int] = [:]
+  /// By the cause of a failed handshake, when it was last logged.
+  private var refusals: [Int: Instant] = [:]
   private let logger: Logger
 
   /// Each fault is logged at info level, because it closes a connection.
@@ -16,5 +18,16 @@ public final class FrameFaults {
     counts[fault, default: 0] += 1
     logger.info(
       "connection closed: \(fault)", metadata: ["peer": "\(peer.map { "\($0)" } ?? "gone")"])
+  }
+
+  /// Logs a failed handshake; each cause at most once in ten seconds, because clients retry.
+  func noteRefusal(_ cause: Int, from peer: SocketAddress?, at now: Instant) {
+    if let last = refusals[cause], now < last + .seconds(10) { return }
+    refusals[cause] = now
+    logger.info(
+      "connection refused: TLS failed",
+      metadata: [
+        "peer": "\(peer.map { "\($0)" } ?? "gone")", "reason": "\(tlsFailureText(cause))",
+      ])
   }
 }

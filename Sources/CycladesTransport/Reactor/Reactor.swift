@@ -237,10 +237,7 @@ public final class Reactor {
       case CYC_EVENT_LISTENER_CLOSED:
         endpoints.release(event.user)
       case CYC_EVENT_REFUSED:
-        let peer = core.peer(event.connection).map { "\($0)" } ?? "gone"
-        logger.info(
-          "connection refused: TLS failed",
-          metadata: ["peer": "\(peer)", "reason": "\(tlsFailureText(event.result))"])
+        frameFaults.noteRefusal(event.result, from: core.peer(event.connection), at: now)
       case CYC_EVENT_FILE:
         let (completion, token) = files.remove(event.user)
         if let bytes = event.takenBytes {
@@ -301,6 +298,9 @@ public final class Reactor {
       let (id, bound) = try core.listen(
         on: address, backlog: backlog, sharing: sharing, frameMaximum: mode.frameMaximum,
         deadlines: deadlines, tls: tls ?? configuration.tls(of: mode), user: user)
+      if mode != .stream, configuration.isInsecure, !bound.isLoopback {
+        logger.warning("\(bound) admits anyone, because of --insecure or CYCLADES_INSECURE")
+      }
       return Listener(reactor: self, id: id, address: bound)
     } catch {
       endpoints.release(user)

@@ -150,6 +150,7 @@ struct ServeSettings: ParsableArguments {
       throw failure
     } catch {
       guard let known = saved else {
+        if (error as? ServerError)?.code == .refused { throw CommandFailure("--join: \(error)") }
         throw CommandFailure(
           "--join: \(error). Use the client address of a running node of the cluster")
       }

@@ -102,33 +102,14 @@ package struct RestoreCommand: AsyncParsableCommand {
       )
     }
     let count = try await TargetCluster.with(connect) { cluster in
-      var (count, begun) = (0, 0)
-      var written = WrittenKeys()
-      if let functions = backup.functions {
-        var dialogue = try await cluster.dialogue()
-        _ = try await dialogue.ask(Self.restoring(functions), within: .seconds(30))
+      let count: Int
+      let shortfall: String?
+      do {
+        (count, shortfall) = try await Self.write(backup, keys: keys, to: cluster, terminal)
+      } catch {
+        throw CommandFailure("\(error). The restore is incomplete: run FLUSHALL and restore again")
       }
-      for copy in backup.copies {
-        // Streamed, because the commands for all keys take several times the memory of the keys.
-        let batches = BackgroundProducer<KeyBatch> { pass in
-          var batch = KeyBatch()
-          try copy.forEachKey(backup.cluster) { commands in
-            batch.add(commands)
-            guard batch.isFull else { return }
-            pass(batch)
-            batch = KeyBatch()
-          }
-          if batch.keyCount > 0 { pass(batch) }
-        }
-        count += try await cluster.write {
-          let batch = try batches.take()
-          if let batch { written.add(batch) }
-          begun += batch?.keyCount ?? 0
-          terminal.progress(Double(begun) / Double(max(keys, 1)), "\(begun.grouped) keys")
-          return batch
-        }
-      }
-      if let shortfall = try await written.shortfall(in: cluster) {
+      if let shortfall {
         terminal.clear()
         guard allowPartial else {
           throw CommandFailure(
@@ -141,6 +122,39 @@ package struct RestoreCommand: AsyncParsableCommand {
     }
     terminal.clear()
     print("Restored \(count.grouped) keys in \(time.text).")
+  }
+
+  /// Returns the number of keys written, and what the cluster has not kept of them.
+  private static func write(
+    _ backup: BackupSet, keys: Int, to cluster: TargetCluster, _ terminal: Terminal
+  ) async throws -> (count: Int, shortfall: String?) {
+    var (count, begun) = (0, 0)
+    var written = WrittenKeys()
+    if let functions = backup.functions {
+      var dialogue = try await cluster.dialogue()
+      _ = try await dialogue.ask(restoring(functions), within: .seconds(30))
+    }
+    for copy in backup.copies {
+      // Streamed, because the commands for all keys take several times the memory of the keys.
+      let batches = BackgroundProducer<KeyBatch> { pass in
+        var batch = KeyBatch()
+        try copy.forEachKey(backup.cluster) { commands in
+          batch.add(commands)
+          guard batch.isFull else { return }
+          pass(batch)
+          batch = KeyBatch()
+        }
+        if batch.keyCount > 0 { pass(batch) }
+      }
+      count += try await cluster.write {
+        let batch = try batches.take()
+        if let batch { written.add(batch) }
+        begun += batch?.keyCount ?? 0
+        terminal.progress(Double(begun) / Double(max(keys, 1)), "\(begun.grouped) keys")
+        return batch
+      }
+    }
+    return (count, try await written.shortfall(in: cluster))
   }
 
   private func checkSlots(of backup: BackupSet) throws {
