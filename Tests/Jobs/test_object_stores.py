@@ -169,7 +169,7 @@ class ObjectStoreTests(JobTest):
                 self.send_header("Content-Length", "0")
                 self.end_headers()
 
-            do_HEAD = do_GET  # noqa: N815
+            do_HEAD = do_GET
 
         self.serve(Redirecting, {})
         self.fails(command, "307")
