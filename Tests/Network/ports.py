@@ -285,7 +285,8 @@ class Jobs(PortTest):
             self.check_refusal(CYCLADES, "mapreduce", *words)
 
     def test_no_password(self):
-        self.check_no_password(CYCLADES, "mapreduce", "node", "--ledger=data", f"--http=0.0.0.0:{HTTP}")
+        self.check_no_password(
+            CYCLADES, "mapreduce", "node", "--ledger=data", f"--listen={host(1)}:{JOBS}", f"--http=0.0.0.0:{HTTP}")
 
 
 if __name__ == "__main__":
