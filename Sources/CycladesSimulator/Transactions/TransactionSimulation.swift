@@ -226,7 +226,11 @@ package final class TransactionSimulation {
     let command = PackedCommand.upgrade(to: version)
     _ = execute(command, on: model)
     for number in shards.indices { _ = deliver(command, to: number, isWrite: true, of: nil) }
-    for node in nodes where node.request != nil && !node.isDead { replace(node) }
+    for node in nodes where node.request != nil && !node.isDead {
+      // A fault like any other: a batch that meets the locks left behind gives up its own.
+      checksBatches = false
+      replace(node)
+    }
   }
 
   private func replace(_ node: Node) {
