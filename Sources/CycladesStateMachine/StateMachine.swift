@@ -111,6 +111,9 @@ public struct ApplyContext: Sendable {
   }
   /// For an app's machine: whether idempotency keys keep a digest of their command.
   package var keepsCommandDigests: Bool { extra == Self.latestAppRules }
+  /// For an app's machine: whether a result, event or timer is refused if it would lose a subclass or a
+  /// nested `nil`.
+  @usableFromInline package var refusesLossyValues: Bool { extra == Self.latestAppRules }
 
   /// The `extra` of an app's entries from cluster version 9 on.
   package static let latestAppRules: UInt64 = 9

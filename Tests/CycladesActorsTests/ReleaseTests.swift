@@ -211,6 +211,21 @@ import Testing
     }
   }
 
+  @Test func aKeySurvivesTheRemovalOfItsRename() async throws {
+    nodes.options.retiredTypes = ["Shopper"]
+    try await run(OldPurse.self) { cluster in
+      _ = try await cluster.withIdempotencyKey("k") {
+        try await cluster.actor(OldPurse.self, "a").charge(5)
+      }
+    }
+    try await run(TidyPurse.self) { cluster in
+      let total = try await cluster.withIdempotencyKey("k") {
+        try await cluster.actor(TidyPurse.self, "a").charge(5)
+      }
+      #expect(total == 5)
+    }
+  }
+
   @Test func anOldNodeRunsACallWhoseNewArgumentIsNil() async throws {
     let old = try await nodes.start(1, founders: 1, [FirstShopper.self])
     let client = try await ActorCluster.connect(

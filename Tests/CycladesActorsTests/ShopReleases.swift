@@ -143,6 +143,18 @@ distributed actor OldPurse: DurableActor {
   }
 }
 
+/// Has forgotten the old name.
+distributed actor TidyPurse: DurableActor {
+  typealias ActorSystem = ActorCluster
+  static let typeName = "Purse"
+  var state = 0
+
+  distributed func charge(_ cents: Int) -> Int {
+    state += cents
+    return state
+  }
+}
+
 /// Has renamed it again, and sets timers for a new method.
 distributed actor NewPurse: DurableActor {
   typealias ActorSystem = ActorCluster

@@ -55,6 +55,7 @@ distributed actor SecondCatalog: DurableActor {
   var state = CatalogState()
 
   distributed func firstID() -> UUID? { state.items[.init(number: 1)]?.id }
+  distributed func ids() -> Set<UUID> { Set(state.items.values.map(\.id)) }
   distributed func remove(_ number: Int) { state.items[.init(number: number)] = nil }
   distributed func addAmbiguousKey() { state.items[.init(number: 1, unstored: 1)] = .init() }
 }
@@ -102,6 +103,17 @@ distributed actor JSONKeeper: DurableActor {
       let state = try await $0.all()
       #expect(state.items.keys.map(\.number).sorted() == Array(0..<95))
       #expect(state.items[.init(number: 1)]?.id == id && state.tags == [2])
+    }
+  }
+
+  @Test func theRandomValuesOfAllEntriesAreStoredAtOnce() async throws {
+    let node = SingleNode()
+    try await node.run(FirstCatalog.self) { try await $0.fill() }
+    node.commandBytesMax = 8 << 10
+    var ids: Set<UUID> = []
+    try await node.run(SecondCatalog.self) { ids = try await $0.ids() }
+    try await node.run(SecondCatalog.self) { catalog throws in
+      #expect(try await catalog.ids() == ids && ids.count == 100)
     }
   }
 

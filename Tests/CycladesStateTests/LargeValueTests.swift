@@ -5,7 +5,7 @@ import Testing
 /// The bytes that a value gives in parts, whose size was announced.
 func streamed<Value: Codable & Sendable>(_ value: Value) throws -> [UInt8] {
   var bytes: [UInt8] = []
-  try StateCodec<Value>.codable().stream(value) { _ in
+  _ = try StateCodec<Value>.codable().stream(value) { _ in
   } to: {
     bytes.append(copying: $0)
   }

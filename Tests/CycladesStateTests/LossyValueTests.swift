@@ -42,6 +42,32 @@ private struct Counter<Command: Codable & Sendable>: ReplicatedState, Codable {
   }
 }
 
+private struct Shop: ReplicatedState, Codable {
+  enum Command: Codable { case store, emit, schedule, give, fire(Price) }
+  var prices: [Price] = []
+
+  mutating func apply(_ command: Command, _ context: ApplyContext) -> Price {
+    switch command {
+    case .store: prices.append(ReducedPrice())
+    case .emit: context.emit([Price(), ReducedPrice()])
+    case .schedule: context.schedule(Command.fire(ReducedPrice()), after: .seconds(1), name: "t")
+    case .give: return ReducedPrice()
+    case .fire: break
+    }
+    return Price()
+  }
+}
+
+private struct Unsigned: ReplicatedState, Codable {
+  static let appVersion: UInt32 = 2
+  func apply(_ command: Int, _ context: ApplyContext) {}
+}
+
+private struct AlwaysDue: ReplicatedState, Codable {
+  var nextDeadline: UInt64 { 1 }
+  func apply(_ command: Int, _ context: ApplyContext) {}
+}
+
 @Suite struct LossyValueTests {
   private struct Patch: Codable { var phone: String?? }
 
@@ -63,6 +89,21 @@ private struct Counter<Command: Codable & Sendable>: ReplicatedState, Codable {
 
   @Test func aSubclassIsRefused() async {
     #expect(await refusal(of: [Price(), ReducedPrice()])?.contains("ReducedPrice") == true)
+  }
+
+  @Test(arguments: [Shop.Command.store, .emit, .schedule, .give])
+  private func whatApplyMakesIsNotLostSilently(command: Shop.Command) async {
+    let error = await #expect(throws: (any Error).self) {
+      try await Replicated.inMemory(Shop()).propose(command)
+    }
+    #expect("\(error as Any)".contains("class"))
+  }
+
+  @Test func aDeclarationOfAnotherTypeIsRefused() {
+    let version = #expect(throws: ReplicationError.self) { try Unsigned().checkInitial() }
+    #expect(version?.message.contains("appVersion` would be ignored") == true)
+    let deadline = #expect(throws: ReplicationError.self) { try AlwaysDue().checkInitial() }
+    #expect(deadline?.message.contains("nextDeadline` would be ignored") == true)
   }
 
   @Test func whatSurvivesIsAccepted() async {

@@ -83,8 +83,11 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     for (index, runtime) in runtimes.enumerated() {
       runtime.post {
         $0.drains = ShardDrains(sharing: draining)
-        for type in types.all where !type.earlierNames.isEmpty {
-          $0.renames[type.name] = type.renames
+        for type in types.all {
+          $0.methodNames.current[type.name] = Set(type.methodNames.values)
+          for (name, earlier) in type.earlierNames {
+            $0.methodNames.renamed.byType[type.name, default: []].insert(Set(earlier + [name]))
+          }
         }
         for type in types.all where !type.indexes.isEmpty {
           $0.indexes[ExactString(type.name)] = type.indexes

@@ -120,14 +120,6 @@ final class ActorType: Sendable {
     encodedMethods = methods.map { (SmallBytes(Array($0.utf8)), $1) }
   }
 
-  /// By each name of a renamed method, all its names in ascending order.
-  var renames: [String: [String]] {
-    earlierNames.reduce(into: [:]) { all, entry in
-      let names = (entry.value + [entry.key]).sorted()
-      for name in names { all[name] = names }
-    }
-  }
-
   func method(for work: Work) -> Method? {
     let name = work.methodName
     guard let method = encodedMethods.first(where: { $0.name.elementsEqual(name) })?.method else {

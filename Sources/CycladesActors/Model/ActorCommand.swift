@@ -81,9 +81,10 @@ package struct ActorCommand: Sendable {
     case catalog(IndexCatalog.Change)
     /// Returns whether the archiver has the lease. It is a command of its own.
     case archive(ArchiveRenewal)
-    /// Adds a deleted actor to the `Erasures`. It and the next need cluster version 9.
+    /// Adds a deleted actor to the `Erasures`. It and the kinds below need cluster version 9.
     case erase(ActorAddress)
     case overwriteKeys(Erasures.Step)
+    case rename(RenamedMethods)
 
     /// A claim that is refused unless the shard is still at `epoch`. It returns nothing.
     static func conditionalClaim(after epoch: UInt64) -> Kind {
@@ -157,6 +158,9 @@ package struct ActorCommand: Sendable {
     case .overwriteKeys(let step):
       output.append(UInt8(19))
       output.append(field: try! SmallBytes(encoding: step))
+    case .rename(let methods):
+      output.append(UInt8(20))
+      output.append(field: try! SmallBytes(encoding: methods))
     }
   }
 
@@ -191,6 +195,7 @@ package struct ActorCommand: Sendable {
     case 17: kind = .archive(try input.smallField().decoded())
     case 18: kind = .erase(try ActorAddress(from: &input))
     case 19: kind = .overwriteKeys(try input.smallField().decoded())
+    case 20: kind = .rename(try input.smallField().decoded())
     case let other: throw ReplicationError(.incompatibleVersion, "the kind \(other) is unknown")
     }
   }

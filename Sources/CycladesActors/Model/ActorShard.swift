@@ -15,7 +15,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   private enum CodingKeys: CodingKey {
     case epoch, states, mailboxes, timers, delivered, messageCount, held, uploads, cold, staged
-    case indexes, archive, erasures
+    case indexes, archive, erasures, renames
   }
 
   private(set) var epoch: UInt64 = 0
@@ -31,6 +31,8 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   var archive: ArchiveLease?
   /// `nil` for none.
   private(set) var erasures: Erasures?
+  /// `nil` for none.
+  private(set) var renames: RenamedMethods?
   /// The latest commands, while it is. Each replica has its own.
   private(set) var tail: CommandTail?
   /// The parts of a state that is too large for one commit.
@@ -151,6 +153,9 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     case .overwriteKeys(let step):
       erasures?.apply(step, to: Effects.current)
       if erasures?.entries.isEmpty == true { erasures = nil }
+    case .rename(let methods):
+      if renames == nil { renames = RenamedMethods() }
+      renames?.merge(methods)
     case .dropUpload(let upload): uploads.dropUpload(upload)
     case .fail(let failure): record(failure)
     case .resolve(let number, let retries):
@@ -419,7 +424,7 @@ extension ActorShard {
   package func fastEncode(to encoder: inout FastEncoder) throws {
     let optionals = [
       isUpgraded, uploads != nil, cold != nil, staged != nil, indexes != nil, archive != nil,
-      erasures != nil,
+      erasures != nil, renames != nil,
     ]
     try encoder.beginRecord(fieldCount: 6 + optionals.count { $0 })
     if let cold {
@@ -447,6 +452,10 @@ extension ActorShard {
     if let indexes {
       encoder.beginField("indexes")
       try encoder.encode(indexes)
+    }
+    if let renames {
+      encoder.beginField("renames")
+      try encoder.encode(renames)
     }
     if let uploads {
       encoder.beginField("uploads")

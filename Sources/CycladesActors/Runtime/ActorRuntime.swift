@@ -39,8 +39,8 @@ final class ActorRuntime {
   /// The log time of actors in memory, which their test controls.
   var manualTime: UInt64?
   private(set) var kinds: [String: ActorKind] = [:]
-  /// By type, and by each name of a renamed method: all names of that method.
-  var renames: [String: [String: [String]]] = [:]
+  /// Set before the start.
+  var methodNames = MethodNames()
   /// Those of this release. Set before the start.
   var indexes: IndexCatalog.Declared = [:]
   var fills = FillBudget()
@@ -187,6 +187,11 @@ final class ActorRuntime {
 
   /// About the time that the next log entry would have.
   var logTime: UInt64 { manualTime ?? reactor.wallClockMilliseconds }
+
+  /// Whether a shard has yet to learn of this release's renamed methods.
+  func hasNewRenames(for state: ActorShard) -> Bool {
+    !(state.renames ?? RenamedMethods()).covers(methodNames.renamed) && access.usesLatestFormats
+  }
 
   func shard(of actor: ActorAddress) -> UInt32 { UInt32(actor.key.shard(among: options.shards)) }
 

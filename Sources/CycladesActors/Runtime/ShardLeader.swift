@@ -26,6 +26,9 @@ final class ShardLeader {
   private(set) var calls = IncomingCalls()
   private var hasNewEvents = false
   private var identified = IdentifiedCalls()
+  /// See `MethodNames.aliases(remembering:)`.
+  private let aliases: [String: [String: [String]]]
+  private var hasLoggedRenames = false
 
   /// A message that was only near a crash is set aside after this many.
   private static let suspicionsMax = 2
@@ -41,6 +44,8 @@ final class ShardLeader {
     indexer = Indexer(shard, machine.state, gate, scheduler, runtime)
     eraser = Eraser(gate, runtime)
     watchers = WatchSessions(gate, runtime)
+    aliases = runtime.methodNames.aliases(remembering: machine.state.renames)
+    logRenames(machine.state)
   }
 
   /// `nil` if the replica has left this epoch, or is being rebuilt.
@@ -79,6 +84,13 @@ final class ShardLeader {
     indexer.tick(machine.state)
     eraser.tick(machine)
     watchers.tick()
+    logRenames(machine.state)
+  }
+
+  private func logRenames(_ state: ActorShard) {
+    guard !hasLoggedRenames, runtime.hasNewRenames(for: state) else { return }
+    hasLoggedRenames = true
+    gate.append(measuring: .rename(runtime.methodNames.renamed))
   }
 
   func eventsChanged() {
@@ -138,7 +150,7 @@ final class ShardLeader {
     activation.callCount += 1
     if CallIdentity.mayWrap(record.invocation),
       let identity = work.unwrapIdentity(
-        renames: runtime.bug == .keyHasOneName ? nil : runtime.renames[activation.actor.type])
+        renames: runtime.bug == .keyHasOneName ? nil : aliases[activation.actor.type])
     {
       let isFirst =
         runtime.bug == .concurrentKeyRunsTwice

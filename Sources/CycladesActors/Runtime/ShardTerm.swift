@@ -28,6 +28,7 @@ final class ShardTerm {
     guard early.isEmpty, let machine else { return !early.isEmpty }
     return machine.state.hasMessages || MessageRelay.hasBacklog(machine)
       || !machine.state.isUpgraded || machine.state.erasures != nil
+      || runtime.hasNewRenames(for: machine.state)
       || Sealer.dueSeal(machine, runtime.budget) != nil || Indexer.hasWork(machine.state, runtime)
   }
 

@@ -18,13 +18,23 @@ struct DeltaWriter {
   /// Grows with everything that the replicas must hear of.
   private var changeCount = 0
 
-  init(from root: CommittedValue, dropping dropped: Set<String>?, byteCountMax: Int, migrates: Bool)
-  {
+  /// How many stale entries are rewritten.
+  enum Migration { case none, part, all }
+
+  init(
+    from root: CommittedValue, dropping dropped: Set<String>?, byteCountMax: Int,
+    _ migration: Migration
+  ) {
     self.root = root
     topLevel = BaseFinder(root.collections)
     self.dropped = dropped
     self.byteCountMax = byteCountMax
-    migrationBytesMax = migrates ? min(byteCountMax / 2, 4 << 20) : 0
+    migrationBytesMax =
+      switch migration {
+      case .none: 0
+      case .part: min(byteCountMax / 2, 4 << 20)
+      case .all: .max
+      }
     path.reserveCapacity(4)
   }
 

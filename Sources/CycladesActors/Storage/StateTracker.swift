@@ -76,7 +76,7 @@ struct StateTracker {
       }
       // A migration may rewrite everything, and no method could spread that over several calls.
       var whole = request
-      if wasStored, committed.isStale {
+      if wasStored, committed.isStale || isRandom {
         whole.changeBytesMax = request.stateBytesMax + min(request.collectionBytesMax, 1 << 40) * 2
       }
       do {
@@ -87,14 +87,15 @@ struct StateTracker {
         {
           return nil
         }
+        // The method may have seen the random value of any entry.
+        if isRandom { return try advance(to: bytes, collections, codec.dropped, whole, .all) }
         // A migration of other entries must not be the reason for a refusal.
         if committed.hasStaleEntries,
-          let change = try? advance(
-            to: bytes, collections, codec.dropped, request, migrates: true)
+          let change = try? advance(to: bytes, collections, codec.dropped, request, .part)
         {
           return change
         }
-        return try advance(to: bytes, collections, codec.dropped, whole, migrates: false)
+        return try advance(to: bytes, collections, codec.dropped, whole, .none)
       } catch  where wasStored && isSame && !request.deletes {
         // What an earlier release has stored, unchecked or under other limits, can still be read.
         return nil
@@ -113,7 +114,7 @@ struct StateTracker {
     var base = committed
     base.isStale = false
     // Without room, the first difference throws.
-    var writer = DeltaWriter(from: base, dropping: dropped, byteCountMax: 0, migrates: false)
+    var writer = DeltaWriter(from: base, dropping: dropped, byteCountMax: 0, .none)
     return (try? writer.delta(to: bytes, collections).bytes == nil) ?? false
   }
 
@@ -140,14 +141,14 @@ struct StateTracker {
 
   private mutating func advance(
     to bytes: RawSpan, _ collections: [any ReferableCollection], _ dropped: Set<String>?,
-    _ request: ChangeRequest, migrates: Bool
+    _ request: ChangeRequest, _ migration: DeltaWriter.Migration
   ) throws -> StateChange? {
     var base = committed
     // Makes a delta even if nothing has changed.
     if request.deletes { base.isStale = true }
     var writer = DeltaWriter(
       from: consume base, dropping: dropped,
-      byteCountMax: request.changeBytesMax, migrates: migrates)
+      byteCountMax: request.changeBytesMax, migration)
     let delta = try writer.delta(to: bytes, collections)
     let total = delta.collections.reduce(0) { $0 + $1.byteCount }
     if total > request.collectionBytesMax, total > committed.collectionByteCount {

@@ -14,7 +14,7 @@ public import CycladesStateMachine
 ///
 /// The state must have value semantics, because snapshots and streams hold copies of it. Types that
 /// are `Codable` need no codec.
-public protocol ReplicatedState: Sendable {
+public protocol ReplicatedState: StateDeclarations, Sendable {
   /// A request to change the state.
   associatedtype Command: Sendable
   /// What a command returns; may be `Void`.

@@ -44,6 +44,15 @@ extension FastEncoder {
 }
 
 extension StateCodec {
+  /// Like `encode`, but throws if a doubtful part would not survive decoding.
+  func encodeFaithfully(_ value: Value) throws -> [UInt8] {
+    try FastEncoder.lend { encoder in
+      try write(value, &encoder)
+      if encoder.doubts.hasAny { try checkDoubts(in: value) }
+      return encoder.withBytes { [UInt8](copying: $0) }
+    }
+  }
+
   /// Throws if the value's doubtful parts do not all survive decoding.
   @usableFromInline func checkDoubts(in value: Value) throws {
     try checkDoubts(in: value, referring: .none, to: [])

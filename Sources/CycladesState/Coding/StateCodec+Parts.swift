@@ -23,19 +23,25 @@ extension StateCodec {
   /// Passes the bytes of a value to `sink`, a few at a time.
   ///
   /// - Parameter isMeasuring: Whether only their number matters, and not their order.
-  func stream(_ value: Value, isMeasuring: Bool = false, to sink: (RawSpan) throws -> Void) throws {
+  /// - Returns: Whether the value has `Doubts`.
+  @discardableResult
+  func stream(_ value: Value, isMeasuring: Bool = false, to sink: (RawSpan) throws -> Void) throws
+    -> Bool
+  {
     try withoutActuallyEscaping(sink) { sink in
       try FastEncoder.lend { encoder in
         (encoder.sink, encoder.threshold, encoder.isMeasuring) = (sink, 64 << 10, isMeasuring)
         defer { encoder.sink = nil }
         try write(value, &encoder)
         if isIncremental { try encoder.drain() }
+        return encoder.doubts.hasAny
       }
     }
   }
 
   /// Like `stream`, but first passes the total size to `begin`, which takes a second pass.
   func stream(_ value: Value, begin: (Int) throws -> Void, to sink: (RawSpan) throws -> Void) throws
+    -> Bool
   {
     guard isIncremental else {
       return try stream(value) { whole in
@@ -44,7 +50,7 @@ extension StateCodec {
       }
     }
     var missing = 0
-    try stream(value, isMeasuring: true) { missing += $0.byteCount }
+    let hasDoubts = try stream(value, isMeasuring: true) { missing += $0.byteCount }
     try begin(missing)
     try stream(value) { bytes in
       missing -= bytes.byteCount
@@ -53,5 +59,6 @@ extension StateCodec {
     guard missing == 0 else {
       throw StateCodingError("it changed while it was encoded; a state must have value semantics")
     }
+    return hasDoubts
   }
 }

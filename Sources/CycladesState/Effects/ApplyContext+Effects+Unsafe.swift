@@ -14,7 +14,9 @@ extension ApplyContext {
   public func emit<Event: Codable & Sendable>(_ event: Event) {
     guard let effects = Effects.current else { return }
     do {
-      effects.emit(try StateCodec<Event>.codable().encode(event), as: Event.self)
+      let codec = StateCodec<Event>.codable()
+      let bytes = try refusesLossyValues ? codec.encodeFaithfully(event) : codec.encode(event)
+      effects.emit(bytes, as: Event.self)
     } catch {
       effects.failure = "the event \(Event.self) cannot be encoded: \(error)"
     }

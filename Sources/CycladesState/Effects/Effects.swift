@@ -43,12 +43,12 @@ package final class Effects {
   /// Naming a type takes longer than encoding an event.
   private var originsByType: [ObjectIdentifier: EventOrigin] = [:]
   private let retentionBytes: Int
-  private let encodeCommand: (Any) throws -> [UInt8]
+  private let encodeCommand: (Any, ApplyContext) throws -> [UInt8]
 
   /// The most timers that fire, and keys that expire, with one log entry.
   static let duePerEntryMax = 1024
 
-  init(retentionBytes: Int, encodeCommand: @escaping (Any) throws -> [UInt8]) {
+  init(retentionBytes: Int, encodeCommand: @escaping (Any, ApplyContext) throws -> [UInt8]) {
     self.retentionBytes = retentionBytes
     self.encodeCommand = encodeCommand
   }
@@ -119,7 +119,7 @@ package final class Effects {
       let position = CommandPosition(
         group: context.group, slot: context.slot, index: UInt32(truncatingIfNeeded: order) | 1 << 31
       )
-      let timer = ScheduledCommand(command: try encodeCommand(command), position: position)
+      let timer = ScheduledCommand(command: try encodeCommand(command, context), position: position)
       timers.set(.init(value: timer, deadline: deadline, order: order), for: ExactString(name))
       note(timer.command, deadline)
     } catch {

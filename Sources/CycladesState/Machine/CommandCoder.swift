@@ -132,11 +132,6 @@ public import Synchronization
     try withBytes(of: command) { [UInt8](copying: $0) }
   }
 
-  /// For `apply`, whose old entries must replay as they did.
-  func encode(timer command: State.Command) throws(ReplicationError) -> [UInt8] {
-    try withBytes(of: command, checksDoubts: false) { [UInt8](copying: $0) }
-  }
-
   package func command(from bytes: [UInt8]) throws -> State.Command {
     try command(from: bytes.rawSpan)
   }
@@ -160,12 +155,14 @@ public import Synchronization
   // MARK: Replies
 
   @inlinable @inline(__always) func append<Value>(
-    _ value: Value, _ codec: StateCodec<Value>, _ status: ReplyStatus, to reply: inout Reply
+    _ value: Value, _ codec: StateCodec<Value>, _ status: ReplyStatus, _ context: ApplyContext,
+    to reply: inout Reply
   ) {
     do {
       try FastEncoder.lend { encoder in
         encoder.append(bitsOf: status.byte)
         try codec.write(value, &encoder)
+        if encoder.doubts.hasAny, context.refusesLossyValues { try codec.checkDoubts(in: value) }
         encoder.withBytes { reply.append($0) }
       }
     } catch {
@@ -197,7 +194,9 @@ public import Synchronization
     case .failure: return try payload(of: reply, failures)
     case .unencodable:
       let field = String(decoding: [UInt8](copying: reply).dropFirst(), as: UTF8.self)
-      throw UndecodableReplyError(cause: StateCodingError(field: field, "encoding it failed"))
+      throw UndecodableReplyError(
+        cause: StateCodingError(
+          field: field, "encoding it failed, or would lose a subclass or .some(nil)"))
     default:
       if let refusal = ReplyStatus.refusal(in: reply, of: "\(State.Command.self)") { throw refusal }
       throw UndecodableReplyError(cause: StateCodingError("it is not a typed reply"))
@@ -225,9 +224,9 @@ public import Synchronization
     run = { coder, state, bytes, context, reply in
       let command = try coder.command(from: bytes)
       do throws(State.Failure) {
-        coder.append(try state.apply(command, context), coder.outputs, .output, to: &reply)
+        coder.append(try state.apply(command, context), coder.outputs, .output, context, to: &reply)
       } catch {
-        coder.append(error, coder.failures, .failure, to: &reply)
+        coder.append(error, coder.failures, .failure, context, to: &reply)
       }
     }
   }

@@ -4,7 +4,7 @@ package import CycladesStateMachine
 package struct SnapshotContents {
   /// As its codec wrote it.
   package let state: [UInt8]
-  package let effects = Effects(retentionBytes: .max) { _ in [] }
+  package let effects = Effects(retentionBytes: .max) { _, _ in [] }
   private let header: SnapshotHeader
 
   /// - Parameter parts: Passes the snapshot's parts to its argument.

@@ -61,11 +61,13 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     self.link = link
     self.cursor = cursor ?? ApplyCursor()
     coder = CommandCoder()
-    effects = Effects(retentionBytes: State.eventRetentionBytes) { [coder] in
-      guard let command = $0 as? State.Command else {
-        throw StateCodingError("\(type(of: $0)) is not \(State.Command.self)")
+    effects = Effects(retentionBytes: State.eventRetentionBytes) { [coder] value, context in
+      guard let command = value as? State.Command else {
+        throw StateCodingError("\(type(of: value)) is not \(State.Command.self)")
       }
-      return try coder.encode(timer: command)
+      return try coder.withBytes(of: command, checksDoubts: context.refusesLossyValues) {
+        [UInt8](copying: $0)
+      }
     }
     if let link { effects.onEvent = { link.events.eventsChanged() } }
   }
@@ -329,11 +331,12 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     guard runsAppCode else { return snapshot() }
     var bytes: [UInt8] = []
     do {
-      try stateCodec.stream(state) {
+      let hasDoubts = try stateCodec.stream(state) {
         bytes.reserveCapacity($0)
       } to: {
         bytes.append(copying: $0)
       }
+      if hasDoubts { try stateCodec.checkDoubts(in: state) }
       state = initial
       state = try stateCodec.decodeFresh(bytes.rawSpan)
       encodedByteCount = bytes.count

@@ -15,7 +15,7 @@ public import CycladesStateMachine
   /// Encodes the whole state. A lower bound if that fails, which its next snapshot reports.
   package func encodedByteCount() -> Int {
     var count = 0
-    try? State.stateCodec.stream(state, isMeasuring: true) { count += $0.byteCount }
+    _ = try? State.stateCodec.stream(state, isMeasuring: true) { count += $0.byteCount }
     return count
   }
 }

@@ -114,11 +114,12 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
       case .state(let state):
         let codec = State.stateCodec
         // An app's own codec gives all its bytes at once.
-        try codec.stream(state, begin: begin) { bytes in
+        let hasDoubts = try codec.stream(state, begin: begin) { bytes in
           try append(bytes)
           if isChecked, !codec.isIncremental { _ = try codec.decodeFresh(bytes) }
         }
         if isChecked, codec.isIncremental { try codec.checkDecodable(state) }
+        if isChecked, hasDoubts { try codec.checkDoubts(in: state) }
       case .encoded(let bytes):
         try begin(byteCount: bytes.count)
         try append(bytes.rawSpan)
@@ -159,6 +160,7 @@ extension ReplicationError {
 extension ReplicatedState {
   /// Throws unless a replica can start with this initial state.
   package func checkInitial() throws(ReplicationError) {
+    try Self.checkDeclarations()
     guard (1...Int(Int32.max)).contains(Self.appVersion) else {
       throw ReplicationError(
         .badConfiguration,
@@ -173,7 +175,7 @@ extension ReplicatedState {
   package func checkSnapshot() throws(ReplicationError) -> Int {
     do {
       let codec = Self.stateCodec
-      let bytes = try codec.encode(self)
+      let bytes = try codec.encodeFaithfully(self)
       guard try codec.encode(codec.decode(bytes)) == bytes else {
         try codec.checkReadable(bytes.rawSpan)
         throw StateCodingError(
