@@ -351,7 +351,8 @@ let package = Package(
     tests(
       "CycladesActors",
       [
-        "CycladesActorTesting", "CycladesOperations", "CycladesReplication", "CycladesState",
+        "CycladesActorTesting", "CycladesOperations", "CycladesPaxos", "CycladesReplication",
+        "CycladesState",
         "CycladesSupport", "CycladesTransport", logging, metrics, metricsTestKit, tracing,
         inMemoryTracing,
       ]),

@@ -29,3 +29,9 @@ func recoverSurvivor(_ configuration: ReplicatedConfiguration) async throws -> A
   let cluster = try await ActorCluster.start(configuration, actors: [Parcel.self])
   return cluster
 }
+
+func giveUpDamage(_ configuration: ReplicatedConfiguration) async throws {
+  let report = try await ActorCluster.recover(
+    configuration, actors: [Parcel.self], lost: [2, 3], discardingDamage: true)
+  for damage in report.damage { print(damage.ranges, damage.lostCount, damage.suspects) }
+}

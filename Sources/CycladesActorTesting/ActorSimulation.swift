@@ -1,6 +1,6 @@
 public import CycladesActors
 import CycladesOperations
-import CycladesPaxos
+package import CycladesPaxos
 import CycladesReplicated
 import CycladesReplication
 import CycladesTesting
@@ -194,7 +194,7 @@ public final class ActorSimulation: @unchecked Sendable {
     let simulation: ActorSimulation
 
     var now: Duration { simulation.now }
-    var wallClockMilliseconds: UInt64 { simulation.now.logMilliseconds + 1 }
+    var wallClockMilliseconds: UInt64 { simulation.wallClockMilliseconds + 1 }
     func randomID() -> UInt64 { simulation.random.next() }
 
     /// It often oversleeps, so that the holds of other shards expire.
@@ -220,6 +220,27 @@ public final class ActorSimulation: @unchecked Sendable {
 
   /// Reads the runs of all replicas, which starts the repair of a damaged one.
   package var canReadAllRuns: Bool { nodes.canReadAllRuns }
+
+  /// Gives a node a disk of this size, or changes that.
+  package func limitDisk(ofNode id: NodeID, to byteCount: Int) {
+    nodes.disks[id] = .init(byteCount: byteCount)
+  }
+
+  /// Sets the speed of every link, in each direction.
+  package func limitLinks(bytesPerSecond: Int?) { nodes.limitLinks(bytesPerSecond: bytesPerSecond) }
+
+  /// Damages the largest run of a shard on all nodes, so that none can repair it.
+  package func spoilLargestRun(of shard: Int) throws {
+    for id in nodes.ids {
+      try RunDamage.spoilLargestRun(of: shard, in: "\(nodes.folder)/\(id)")
+    }
+  }
+
+  /// The most runs of any replica.
+  package var runCountMax: Int { nodes.runCountMax }
+
+  /// The right time, since 1970.
+  package var wallClockMilliseconds: UInt64 { nodes.epoch + now.logMilliseconds }
 
   /// Changes with every failover.
   package var terms: [UInt64?] { nodes.terms }

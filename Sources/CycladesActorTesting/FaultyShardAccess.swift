@@ -46,6 +46,7 @@ final class FaultyShardAccess: ShardAccess {
 
   var usesLatestFormats: Bool { base.usesLatestFormats }
   var runStatus: RunStatus { base.runStatus }
+  func sendWindow(to node: NodeID) -> Int { base.sendWindow(to: node) }
   func runCounters(of shard: UInt32) -> RunCounters { base.runCounters(of: shard) }
   func isTransferring(shard: UInt32) -> Bool { base.isTransferring(shard: shard) }
   func holdAppVersion(_ isHeld: Bool) { base.holdAppVersion(isHeld) }

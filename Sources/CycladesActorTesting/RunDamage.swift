@@ -26,6 +26,21 @@ enum RunDamage {
   }
 }
 
+extension RunDamage {
+  /// Overwrites more of the first rows of a shard's largest run than its parity repairs.
+  static func spoilLargestRun(of shard: Int, in folder: String) throws {
+    let runs = try Files.names(in: folder).filter {
+      $0.hasPrefix("run-") && !$0.hasSuffix(".new") && Int($0.split(separator: "-")[1]) == shard
+    }
+    let sizes = try runs.map { try Files.contents(of: "\(folder)/\($0)").count }
+    guard let largest = sizes.max().flatMap(sizes.firstIndex) else { return }
+    let path = "\(folder)/\(runs[largest])"
+    let descriptor = try Files.open(path, O_WRONLY)
+    defer { Files.close(descriptor) }
+    try Files.write([UInt8](repeating: 0xAA, count: 12 << 10), to: descriptor, path, at: 512)
+  }
+}
+
 extension ActorOptions {
   /// Every second seed has buffers and a budget so small that a few calls reach the runs.
   func shrinkingMemory(seed: UInt64) -> ActorOptions {
@@ -41,6 +56,8 @@ extension ActorOptions {
     case .lostTombstone: .losesTombstones
     case .runDeletedEarly: .deletesRunsEarly
     case .deltaAppliedTwice: .appliesDeltaTwice
+    case .bulkIsSilence: .bulkIsSilence
+    case .damageBlocksMerges: .damageBlocksMerges
     default: nil
     }
   }

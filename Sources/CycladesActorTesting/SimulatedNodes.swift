@@ -25,7 +25,7 @@ final class SimulatedNodes {
   private(set) var hasFault = false
   /// Whether deploys, joins and leaves are the only faults.
   private let isPlanned: Bool
-  private let world: World
+  let world: World
   private let start: Instant
   let types: ActorTypes
   private let options: ActorOptions
@@ -33,11 +33,11 @@ final class SimulatedNodes {
   private var rollout: Rollout?
   /// All that have run the new release, also those that have ended.
   private(set) var upgradedClusters: [ActorCluster] = []
-  private let folder: String
+  let folder: String
   private let restore: AppRestore?
   private var random: SplitMix
   private var nodes: [NodeID: Node] = [:] { didSet { listNodes() } }
-  private var ids: [NodeID] = []
+  private(set) var ids: [NodeID] = []
   private var paused: NodeID? { didSet { listNodes() } }
   /// Of the nodes that are not paused. Listing them in each step would take a quarter of a run.
   private var reactors: [Reactor] = []
@@ -51,6 +51,10 @@ final class SimulatedNodes {
   private var timers: [(at: Instant, body: () throws -> Void)] = []
   private var failure: ReplicationError?
   private var damagedNode: NodeID?
+  /// Of the nodes whose disks can fill up.
+  var disks: [NodeID: SmallDisk] = [:]
+  /// The wall clock at the start, in milliseconds.
+  private(set) var epoch: UInt64 = 0
 
   static let founders: [NodeID] = [1, 2, 3]
   private static let hostCount = 5
@@ -72,6 +76,7 @@ final class SimulatedNodes {
       world.setClock(of: 0, offset: .zero, drift: -700_000)
     }
     for id in Self.founders { try boot(id) }
+    epoch = nodes[2]!.shards.access.reactor.wallClockMilliseconds
     schedule(after: .seconds(1), injectFault)
     if !isPlanned, options.sealBytes != nil, seed % 4 == 1 {
       damagedNode = Self.founders.randomElement(using: &random)
@@ -115,6 +120,15 @@ final class SimulatedNodes {
     ids.flatMap { id in (0..<UInt32(options.shards)).map { nodes[id]!.shards.access.term(of: $0) } }
   }
 
+  func ballastByteCount(of id: NodeID) -> Int { nodes[id]?.shards.ballastByteCount ?? 0 }
+
+  var runCountMax: Int {
+    let accesses = ids.map { nodes[$0]!.shards.access }
+    return (0..<UInt32(options.shards)).flatMap { shard in
+      accesses.map { $0.machine(of: shard)?.state.runs.count ?? 0 }
+    }.max() ?? 0
+  }
+
   func checkStoredSizes() throws {
     for access in ids.map({ nodes[$0]!.shards.access }) {
       for shard in 0..<UInt32(options.shards) where access.term(of: shard) != nil {
@@ -141,6 +155,7 @@ final class SimulatedNodes {
   /// Does all that is due, and then advances the clock.
   func step() throws {
     while let timer = timers.last, timer.at <= world.now { try timers.removeLast().body() }
+    if !disks.isEmpty { measureDisks() }
     var hasWorked = executor.step()
     for reactor in reactors where reactor.isDue {
       try reactor.turn()
@@ -302,5 +317,5 @@ final class SimulatedNodes {
 }
 
 extension NodeID {
-  fileprivate var host: Int { Int(rawValue) - 1 }
+  var host: Int { Int(rawValue) - 1 }
 }

@@ -20,6 +20,8 @@ package struct ClusterAlarm: Sendable {
   /// The lowest of the other nodes that have raised it.
   package var peer: NodeID? { peers.keys.min() }
 
+  package var raisers: Set<NodeID> { Set(peers.keys) }
+
   package mutating func note(_ peer: NodeID, isRaised: Bool, at now: Instant) {
     peers[peer] = isRaised ? now : nil
   }

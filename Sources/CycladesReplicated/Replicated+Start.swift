@@ -95,6 +95,8 @@ extension TypedMachine: AppMachine {}
 /// A built-in state that keeps a part of itself in runs, which its codec leaves out.
 package protocol RunOwner {
   var runs: RunSet { get set }
+  var liveByteCount: Int { get }
+  var bufferedByteCount: Int { get }
   static var fold: RunFold { get }
 }
 
@@ -105,6 +107,8 @@ extension TypedMachine: RunMachine where State: RunOwner {
   }
 
   package var fold: RunFold { State.fold }
+  package var liveByteCount: Int { state.liveByteCount + effects.byteCount }
+  package var unsealedByteCount: Int { state.bufferedByteCount + effects.keyByteCount }
 }
 
 /// A `Replica` as the backend of a `Replicated`.

@@ -88,7 +88,7 @@ final class ArchiveSimulation: @unchecked Sendable {
             for _ in 0..<3 { callers.addTask { await run.transfer(simulation) } }
           }
           await simulation.endFaults()
-          let end = simulation.now.logMilliseconds
+          let end = simulation.wallClockMilliseconds
           while (try? ArchiveListing(ArchiveFolder(path: archive)).ranges.last?.upperBound) ?? 0
             <= end + 3000
           {
@@ -132,12 +132,12 @@ final class ArchiveSimulation: @unchecked Sendable {
       await simulation.sleep(for: .milliseconds(simulation.random(in: 0..<60)))
       let (amount, cluster) = (beganAt.count + 1, simulation.cluster)
       let (payer, payee) = ("\(simulation.random(in: 0..<8))", "\(simulation.random(in: 0..<8))")
-      beganAt[amount] = simulation.now.logMilliseconds
+      beganAt[amount] = simulation.wallClockMilliseconds
       do {
         try await cluster.withIdempotencyKey("\(amount)") {
           try await cluster.actor(Saver.self, payer).transfer(amount, to: payee)
         }
-        acknowledgedAt[amount] = simulation.now.logMilliseconds
+        acknowledgedAt[amount] = simulation.wallClockMilliseconds
       } catch {}
     }
   }

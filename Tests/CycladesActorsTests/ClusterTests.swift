@@ -41,9 +41,16 @@ final class LoopbackNodes {
     }
   }
 
-  func start(_ node: UInt32, founders: UInt32 = 3, _ actors: [any DurableActor.Type] = [Cart.self])
-    async throws -> ActorCluster
-  {
+  func start(
+    _ node: UInt32, founders: UInt32 = 3, _ actors: [any DurableActor.Type] = [Cart.self],
+    restoringFrom backup: String? = nil
+  ) async throws -> ActorCluster {
+    try await ActorCluster.start(
+      configuration(node, founders: founders), actors: actors, options: options,
+      restoringFrom: backup)
+  }
+
+  func configuration(_ node: UInt32, founders: UInt32) -> ReplicatedConfiguration {
     let peers = Set(Array(1...founders) + [node]).map {
       (NodeID($0), "127.0.0.1:\(ports[Int($0) - 1])")
     }
@@ -54,7 +61,7 @@ final class LoopbackNodes {
     configuration.isJoining = node > founders
     configuration.reactors = node == 2 ? 2 : 1
     configuration.tls = certificates[node]
-    return try await ActorCluster.start(configuration, actors: actors, options: options)
+    return configuration
   }
 }
 

@@ -136,6 +136,32 @@ distributed actor DatedMember: DurableActor {
     }
   }
 
+  @Test func aClaimAlsoAsksTheReplacedIndex() async throws {
+    try await run(NewMember.self) { cluster in
+      let isFree = try await cluster.actor(NewMember.self, "C").setIfFree("A@x")
+      #expect(!isFree)
+    }
+  }
+
+  @Test func aRestoreKeepsTheIndexesAndRefusesTheirChange() async throws {
+    let backup = nodes.folder + "/backup"
+    try await run(OldMember.self) { try await $0.backUp(to: backup) }
+    let copy = try LoopbackNodes()
+    copy.options.shards = 3
+    for type: any DurableActor.Type in [LowercasedMember.self, RenamedMember.self] {
+      let unchecked = await #expect(throws: ReplicationError.self) {
+        try await ActorCluster.checkRelease(actors: [type], against: backup)
+      }
+      let unstarted = await #expect(throws: ReplicationError.self) {
+        await (try copy.start(1, founders: 1, [type], restoringFrom: backup)).stop()
+      }
+      #expect([unchecked, unstarted].allSatisfy { $0?.message.contains("`replacing`") == true })
+    }
+    let cluster = try await copy.start(1, founders: 1, [OldMember.self], restoringFrom: backup)
+    #expect(try await cluster.keys(orderedBy: OldMember.email).all == ["A", "B"])
+    await cluster.stop()
+  }
+
   @Test func checkReleaseFindsDuplicates() async throws {
     let backup = nodes.folder + "/backup"
     try await run(OldMember.self) { try await $0.backUp(to: backup) }

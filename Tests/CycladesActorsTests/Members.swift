@@ -59,6 +59,17 @@ distributed actor NewMember: DurableActor {
   distributed func address() -> String? { state.login }
   distributed func tips() -> Int { state.tipCount }
   distributed func setEmail(_ email: String?) { state.login = email }
+
+  distributed func setIfFree(_ email: String) async throws -> Bool {
+    do { try await claim(Self.email, email) } catch let error as ActorError
+      where error.code == .duplicateValue
+    {
+      return false
+    }
+    state.login = email
+    return true
+  }
+
   distributed func setNickname(_ name: String) { state.nickname = name }
   distributed func receiveTip() { state.tipCount += 1 }
 

@@ -53,6 +53,14 @@ import Testing
     }
   }
 
+  @Test(arguments: [0, 1, 14, 15, 70_000]) func dataIsItsBytes(count: Int) throws {
+    let bytes = (0..<count + 1).map { UInt8(truncatingIfNeeded: $0) }
+    let (codec, data) = (StateCodec<[String: Data]>.codable(), ["a": Data(bytes).dropFirst()])
+    let encoded = try codec.encode(data)
+    #expect(try encoded == StateCodec.codable().encode(["a": Array(bytes.dropFirst())]))
+    #expect(try codec.decode(encoded) == data)
+  }
+
   @Test func aUUIDIsItsString() throws {
     let string = "01234567-89AB-CDEF-FEDC-BA9876543210"
     let expected = try StateCodec.codable().encode([string])

@@ -41,4 +41,28 @@ struct DiskSpaceTests {
     #expect(!room(free: 220, of: 10_000, snapshot: 200).fits(200))
     #expect(room(free: 20, of: 10_000, snapshot: 5).fits(5))
   }
+
+  @Test("growth is refused by the size of the data, and rewrites once waiting has brought no room")
+  func levels() {
+    var (gauge, now) = (DiskGauge(), UInt64(0))
+    func measure(free: Int, reclaimable: Int, after seconds: UInt64) -> DiskLevel {
+      now += seconds * 1_000_000_000
+      gauge.update(
+        room(free: free, of: 10_000, snapshot: 100), reclaimableBytes: reclaimable, liveBytes: 5000,
+        isOutOfSpace: false, now: now)
+      return gauge.level
+    }
+    #expect(measure(free: 500, reclaimable: -100, after: 1) == .normal)
+    // Garbage alone.
+    #expect(measure(free: 120, reclaimable: 300, after: 1) == .short && gauge.isReclaiming)
+    #expect(measure(free: 120, reclaimable: 300, after: 3) == .exhausted && !gauge.isReclaiming)
+    #expect(measure(free: 150, reclaimable: 270, after: 1) == .exhausted)
+    #expect(measure(free: 175, reclaimable: -100, after: 1) == .short && gauge.isReclaiming)
+    #expect(measure(free: 175, reclaimable: -100, after: 1) == .full && !gauge.isBeyondHelp)
+    #expect(measure(free: 210, reclaimable: -100, after: 1) == .full)
+    #expect(measure(free: 220, reclaimable: -100, after: 1) == .full)
+    #expect(measure(free: 220, reclaimable: -100, after: 3) == .normal)
+    _ = measure(free: 10, reclaimable: -100, after: 1)
+    #expect(measure(free: 10, reclaimable: -100, after: 1) == .exhausted && gauge.isBeyondHelp)
+  }
 }

@@ -23,13 +23,18 @@ package final class ShardReplay: ArchiveReplay {
   private let machine = TypedMachine(ActorShard())
   private var command = Reply()
   private var reply = Reply()
+  private let scratch: ScratchRuns
 
-  package init() { machine.releaseVersion = .max }
+  package init(scratchFolder: String) throws {
+    scratch = try ScratchRuns(in: scratchFolder)
+    machine.releaseVersion = .max
+  }
 
   package func restore(_ part: RawSpan) throws { try machine.restore(part) }
+  package func restore(runs part: [UInt8]) throws { try scratch.append(exported: part) }
 
-  package func begin(exportedRuns: [UInt8]) throws {
-    guard !machine.isRestoring, let runs = RunSet(exported: exportedRuns),
+  package func begin() throws {
+    guard !machine.isRestoring, let runs = scratch.finishImport(),
       runs.sealCount == machine.state.cold?.sealCount ?? 0
     else { throw StateCodingError("its base is malformed") }
     machine.amend {
@@ -43,9 +48,10 @@ package final class ShardReplay: ArchiveReplay {
     reply.removeAll()
     CommandCoder<ActorShard>.appendPrefix(to: &command)
     command.append(bytes)
-    let encoded = command.bytes
+    let (encoded, sealCount) = (command.bytes, machine.runs.sealCount)
     machine.apply(encoded.rawSpan, ApplyContext(group: 0, slot: 0, time: time), reply: &reply)
     if let failure = machine.failure { throw failure }
+    if machine.runs.sealCount != sealCount { try scratch.spill(machine) }
   }
 
   package func write(to writer: inout ActorRecordWriter, shardCount: Int) throws {

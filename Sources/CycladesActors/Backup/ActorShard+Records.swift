@@ -6,6 +6,9 @@ extension ActorShard: ActorRecordSource {
   package func write(to writer: inout ActorRecordWriter, effects: Effects.Stored?, shardCount: Int)
     throws
   {
+    if let indexes, writer.takesIndexes {
+      try writer.add(.indexCatalog(SmallBytes(encoding: indexes.catalog)))
+    }
     try writeStates(to: &writer)
     try writeMessages(to: &writer, outbox: held?.outbox ?? Outbox(format1: effects, shardCount))
     let coder = CommandCoder<ActorShard>()
@@ -27,14 +30,16 @@ extension ActorShard: ActorRecordSource {
   }
 
   private func writeStates(to writer: inout ActorRecordWriter) throws {
-    guard cold != nil else {
+    guard cold != nil || indexes != nil else {
       return try states.forEachState { type, key, state in
         key.withBytes { writer.beginState(type: type, key: $0) }
         try state.write(to: &writer)
       }
     }
     let cursor = try stateCursor(prefix: RowKey.states)
+    var entries = try writer.takesIndexes ? entryCursor() : nil
     while let (actor, state) = try cursor.next() {
+      if let found = try entries?.entries(of: actor) { try writer.add(.indexEntries(found)) }
       let key = Array(actor.key.utf8)
       writer.beginState(type: SmallBytes(Array(actor.type.utf8)), key: key.rawSpan)
       try state.write(to: &writer)

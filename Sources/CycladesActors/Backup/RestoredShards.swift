@@ -11,6 +11,10 @@ private struct RestoredShards {
   /// The log time of the backup, from which its messages count their age.
   private let time: UInt64
 
+  private var catalogs: [IndexCatalog] = []
+  /// Those of the next state.
+  private var entries: IndexEntries?
+
   private let folder: SeededFolder
   /// The buffer at which a shard is sealed. It must not depend on this node's memory.
   private let sealBytes: Int
@@ -42,15 +46,19 @@ private struct RestoredShards {
     try folder.writeRuns(of: machine, shard)
   }
 
-  func add(_ state: StoredState, of actor: ActorAddress) throws {
-    self[actor.key]?.amend { $0.restore(state, of: actor) }
+  mutating func add(_ state: StoredState, of actor: ActorAddress) throws {
+    let entries = entries.take()
+    try self[actor.key]?.amend {
+      $0.restore(state, of: actor)
+      if let entries { try $0.restore(entries, of: actor) }
+    }
     try sealIfDue(shardOf: actor.key)
   }
 
-  func add(_ record: ActorRecord) throws {
+  mutating func add(_ record: ActorRecord) throws {
     switch record {
     case .waiting(let message, let failures, let crashes):
-      self[message.key]?.amend {
+      self[message.key]?.amend { [time] in
         $0.enqueue(
           message.envelope, at: time, timer: message.timer.map { ExactString($0) },
           announces: false,
@@ -67,14 +75,25 @@ private struct RestoredShards {
       guard let actor = CallKey.actor(ofStoredName: name) else { return }
       self[actor.key]?.effects.keep(result: result, for: name, until: deadline)
       try sealIfDue(shardOf: actor.key)
+    case .indexCatalog(let bytes): catalogs.append(try bytes.decoded())
+    case .indexEntries(let bytes): entries = IndexEntries(bytes: bytes)
     case .outgoing, .delivered: break
     }
   }
 
-  mutating func finish(beforeEach: () throws -> Void) throws {
+  /// - Parameter sourceCount: The number of the backup's shards.
+  mutating func finish(sourceCount: Int, beforeEach: () throws -> Void) throws {
+    while catalogs.count < sourceCount { catalogs.append(IndexCatalog()) }
+    let catalog = IndexCatalog.common(to: catalogs)
     for shard in machines.indices {
       guard let machine = machines[shard].take() else { continue }
       try beforeEach()
+      if !catalog.types.isEmpty {
+        machine.amend {
+          $0.indexes = $0.indexes ?? IndexTable()
+          $0.indexes?.catalog = catalog
+        }
+      }
       try folder.write(shard, runsOf: machine) { try machine.snapshot().readAll($0) }
     }
   }
@@ -115,7 +134,7 @@ extension AppRestore {
             + "\(found.sorted()), none of which is in `actors`. Restore it with the app that wrote it"
         )
       }
-      try shards.finish { try progress(backup.shards.count) }
+      try shards.finish(sourceCount: backup.shards.count) { try progress(backup.shards.count) }
     }
   }
 }

@@ -31,9 +31,11 @@ extension ActorCluster {
     }
     let logger = await runtimes.first?.call { $0.logger } ?? Logger(label: "cyclades")
     try await archiver.runAndRelease { event in
-      guard case .gap(let cause) = event else { return }
-      logger.warning(
-        "the archive has a gap, and begins a full copy", metadata: ["cause": "\(cause)"])
+      switch event {
+      case .gap(let cause): logger.warning("the archive has a gap", metadata: ["cause": "\(cause)"])
+      case .warning(let text): logger.warning("\(text)")
+      case .restorable, .copied: break
+      }
     }
   }
 
@@ -42,7 +44,7 @@ extension ActorCluster {
   ///
   /// - Parameters:
   ///   - archive: The folder of an archive, to which an archiver may still be writing.
-  ///   - time: By the archiver's clock; `nil` for the latest.
+  ///   - time: `nil` for the latest, or if the archive's end is damaged the latest before that.
   ///   - folder: A new or empty folder. Nothing is left in it after an error.
   ///   - progress: Called after each shard.
   /// - Returns: The time of the backup, which is at most five seconds before `time`, and never after it.
@@ -124,7 +126,7 @@ extension ActorCluster {
 
   private func renew(_ request: ArchiveRenewal) async -> ArchiveRenewal.Answer {
     var renewal = request
-    renewal.tailBytesMax = max(memoryBudget / 8 / options.shards, 1 << 20)
+    renewal.tailBytesMax = max(memoryBudget / 8 / options.shards, CommandTail.shareMin)
     guard await runtimes[0].call({ _ in true }) != nil else { return .stopped }
     // The first shard decides between two archivers.
     let first = await renew(renewal, in: 0)

@@ -1,4 +1,5 @@
 public import CycladesReplicated
+import CycladesReplication
 import CycladesState
 
 extension ActorCluster {
@@ -15,12 +16,15 @@ extension ActorCluster {
   ///   - lost: The nodes whose data is gone, the same on all survivors; none for a corrupt log.
   ///   - resetting: The report's `missingShards` that begin again without actors. Pass them on one
   ///     survivor only.
+  ///   - discardingDamage: Whether the shards that continue here give up what is unreadable of their
+  ///     runs. The report's `damage` says what that was.
   /// - Returns: What may be lost, which is also logged.
   /// - Throws: As `Sharded.recover` does.
   @discardableResult
   public static func recover(
     _ configuration: ReplicatedConfiguration, actors: [any DurableActor.Type],
-    options: ActorOptions? = nil, lost: Set<NodeID>, resetting: [Int] = []
+    options: ActorOptions? = nil, lost: Set<NodeID>, resetting: [Int] = [],
+    discardingDamage: Bool = false
   ) async throws(ReplicationError) -> RecoveryReport {
     // A node that could not start afterwards must not give up the others.
     try options?.validate()
@@ -29,7 +33,9 @@ extension ActorCluster {
     versioned.appVersion = options?.appVersion ?? .max
     return try await Sharded.recover(
       ActorShard(), options?.shards, options?.replicationFactor, versioned, lost, resetting
-    ) { state, shardCount, milliseconds in
+    ) { machine, shard, folder, time in
+      try discardingDamage ? machine.discardDamage(of: shard, in: &folder, at: time) : nil
+    } amend: { state, shardCount, milliseconds in
       state.recover(shardCount: shardCount, now: milliseconds * 1_000_000)
     }
   }

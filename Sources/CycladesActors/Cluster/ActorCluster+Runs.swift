@@ -44,7 +44,7 @@ extension ActorCluster {
     } else {
       run.result = .failure(
         .unknownMethod,
-        "node \(node) has no method \(name); deploy it everywhere before calling it, or list it in "
+        "node \(node) has no method \(name). Finish the rollout; if no release has it, map it in "
           + "`renamedMethods`")
     }
   }

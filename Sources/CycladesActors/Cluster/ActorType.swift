@@ -307,7 +307,8 @@ final class ActorType: Sendable {
       hasEffects: effects != nil, deletes: effects?.deletes == true, deletedState: deletedState,
       changeBytesMax: run.rules.commitBytesMax - byteCount,
       stateBytesMax: options.stateBytesMax, collectionBytesMax: options.collectionBytesMax,
-      growthMax: growthMax, appVersion: run.rules.appVersion)
+      growthMax: growthMax, mustFreeSpace: run.rules.mustFreeSpace, appVersion: run.rules.appVersion
+    )
   }
 
   // MARK: Dry runs

@@ -128,6 +128,7 @@ final class MemoryShard: ShardAccess {
   var lowestDeclaredVersion: Int? { machine.appVersion }
   var usesLatestFormats: Bool { true }
   var runStatus: RunStatus { RunStatus() }
+  func sendWindow(to node: NodeID) -> Int { LinkCongestion.windows.upperBound }
   func runCounters(of shard: UInt32) -> RunCounters { RunCounters() }
   func isTransferring(shard: UInt32) -> Bool { false }
   func holdAppVersion(_ isHeld: Bool) {}

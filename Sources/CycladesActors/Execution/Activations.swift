@@ -36,6 +36,8 @@ final class Activation: @unchecked Sendable {
     var commitBytesMax = 0
     /// What is left of `storedBytesMax`.
     var room = Int.max
+    /// See `ChangeRequest`.
+    var mustFreeSpace = false
   }
 
   enum Permit { case notNeeded, awaited, held }

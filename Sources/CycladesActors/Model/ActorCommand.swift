@@ -76,7 +76,8 @@ package struct ActorCommand: Sendable {
     case audit
     /// A part of the state of the next commit.
     case stage([UInt8])
-    /// Replaces a state with its own row, which ends the chain of its deltas.
+    /// Replaces a state with its own row, which ends the chain of its deltas. From cluster version 9 on, an
+    /// empty one stands for the staged bytes.
     case rebase(name: [UInt8], row: [UInt8])
     case catalog(IndexCatalog.Change)
     /// Returns whether the archiver has the lease. It is a command of its own.

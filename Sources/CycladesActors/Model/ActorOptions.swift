@@ -154,4 +154,10 @@ package enum ActorBug: CaseIterable, Sendable {
   case rolloutSetsAside
   /// An idempotency key keeps no digest of its arguments.
   case keyIgnoresArguments
+  /// Changes that do not grow a state go on when the disk has no room for them.
+  case rewritesFillDisk
+  /// Large calls are sent without a window, and the heartbeats behind them count as missing.
+  case bulkIsSilence
+  /// A damaged run keeps the later ones of its shard from being merged.
+  case damageBlocksMerges
 }

@@ -9,6 +9,10 @@ extension ActorShard: RunOwner {
     StoredState(row: base, deltas: deltas).withRow { [UInt8](copying: $0) }
   }
 
+  package var liveByteCount: Int {
+    (cold?.byteCount ?? states.byteCount) + (indexes?.byteCount ?? 0)
+  }
+
   /// Where an activation gets an actor's state.
   enum Location {
     case memory(StoredState?)
@@ -23,7 +27,7 @@ extension ActorShard: RunOwner {
   var actorCount: Int { cold?.countByType.values.reduce(0, +) ?? states.count }
 
   /// About the memory of the states that are not sealed yet.
-  var bufferedByteCount: Int {
+  package var bufferedByteCount: Int {
     let (overhead, changes) = (64, cold?.changes ?? ActorStates())
     return states.byteCount + changes.byteCount + overhead * (states.count + changes.count)
       + (indexes?.bufferedByteCount ?? 0)
@@ -208,10 +212,9 @@ struct StateCursor: Sendable {
 extension TypedMachine<ActorShard> {
   /// What counts towards `storedBytesMax`: states, indexes, timers and idempotency keys.
   var storedByteCount: Int {
-    (state.cold?.byteCount ?? state.states.byteCount) + (state.indexes?.byteCount ?? 0)
-      + effects.byteCount
+    state.liveByteCount + effects.byteCount
   }
 
   /// What a seal would move out of memory.
-  var bufferedByteCount: Int { state.bufferedByteCount + effects.keyByteCount }
+  var bufferedByteCount: Int { unsealedByteCount }
 }

@@ -27,6 +27,8 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   package var runs = RunSet()
   /// `nil` until a release has declared an index.
   var indexes: IndexTable?
+  /// `nil` until this node has led the shard with indexes.
+  var indexGaps: IndexGaps?
   /// `nil` until the cluster is archived.
   var archive: ArchiveLease?
   /// `nil` for none.
@@ -101,7 +103,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     archive!.position += 1
     guard archive!.isRecording(at: time) else { return tail = nil }
     if tail == nil { tail = CommandTail() }
-    tail?.append(command, at: archive!.position, time: time, bytesMax: archive!.tailBytesMax)
+    tail?.append(command, at: archive!.position, time: time, share: archive!.tailBytesMax)
   }
 
   private mutating func apply(_ kind: ActorCommand.Kind, isBatched: Bool, _ context: ApplyContext)
@@ -138,7 +140,9 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     case .stage(let part):
       if staged == nil { staged = [] }
       staged?.append(contentsOf: part)
-    case .rebase(let name, let row): states.set(StoredState(row: row.rawSpan), of: name.rawSpan)
+    case .rebase(let name, let own):
+      guard let row = own.isEmpty ? staged.take() : own else { throw Stale() }
+      states.set(StoredState(row: row.rawSpan), of: name.rawSpan)
     case .catalog(let change):
       if indexes == nil { indexes = IndexTable() }
       indexes?.catalog.apply(change)
@@ -207,8 +211,8 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
         try apply(commit, state: state.rawSpan, prefix.change, context)
       } else if kind == IndexChange.kind {
         guard indexes != nil else { throw Stale() }
-        let hasRuns = cold != nil
-        try indexes!.applyChange(from: &input, hasRuns: hasRuns)
+        let (hasRuns, gaps) = (cold != nil, indexGaps)
+        try indexes!.applyChange(from: &input, hasRuns: hasRuns, gaps: gaps)
       } else {
         let own = try apply(ActorCommand(kind: kind, from: &input).kind, isBatched: true, context)
         if own.count > 0 { own.withBytes { output.append(sized: $0) } }

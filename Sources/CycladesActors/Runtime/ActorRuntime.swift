@@ -44,6 +44,8 @@ final class ActorRuntime {
   /// Those of this release. Set before the start.
   var indexes: IndexCatalog.Declared = [:]
   var fills = FillBudget()
+  var batchWindow = BatchWindow()
+  private var tickCount = 0
   var drains = ShardDrains()
   /// `nil` if no type limits its concurrency, and after the end.
   private(set) var limiter: MethodLimiter?
@@ -81,6 +83,7 @@ final class ActorRuntime {
   /// How long a method that blocks or computes may hold up the rest of its batch.
   private static let watchInterval = Duration.milliseconds(2)
   private static let tickInterval = Duration.milliseconds(25)
+  private static let ticksPerUpkeep = 8
   /// The pause after a long tick, as a multiple of its duration.
   private static let tickPauseFactor = 3
   private static let tickPauseMax = Duration.milliseconds(500)
@@ -153,6 +156,9 @@ final class ActorRuntime {
     let start = reactor.clock
     crashes?.tick(workers, terms.compactMap { $0?.leader })
     tickBudget()
+    tickCount += 1
+    if tickCount.isMultiple(of: Self.ticksPerUpkeep) { adaptWindowAndTails() }
+    batchWindow.next.map(wake)
     let ledCount = max(1, terms.count { $0 != nil }) * siblings.count
     for shard in stride(from: index, to: terms.count, by: siblings.count) {
       term(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
@@ -174,7 +180,11 @@ final class ActorRuntime {
   }
 
   private func tickBudget() {
-    for notice in budget.tick(access.runStatus, reactor: index, at: reactor.now) {
+    let notices = budget.tick(
+      access.runStatus, reactor: index, of: node,
+      nodeCount: { [access] in access.reachableNodes.count },
+      at: reactor.now)
+    for notice in notices {
       for peer in access.reachableNodes where peer != node { send(notice, about: 0, to: peer) }
     }
     var (all, recent) = (0, 0)
@@ -183,6 +193,14 @@ final class ActorRuntime {
       recent += scheduler.recentByteCount
     }
     budget.noteActive(byteCount: all, recentByteCount: recent)
+  }
+
+  private func adaptWindowAndTails() {
+    batchWindow.adapt(to: access.reachableNodes.filter { $0 != node }.map(access.sendWindow))
+    let tails = stride(from: index, to: terms.count, by: siblings.count).compactMap {
+      access.machine(of: UInt32($0))?.state.tail
+    }
+    CommandTail.trim(tails, to: budget.tailBytesMax, at: logTime)
   }
 
   /// About the time that the next log entry would have.

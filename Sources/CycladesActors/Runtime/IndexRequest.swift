@@ -19,6 +19,8 @@ struct IndexRequest: Codable {
 
   static let method = "index"
   static let countMax = 1024
+  /// A page takes one search for each gap in it, and for each few thousand removed rows.
+  private static let searchesMax = 8
 
   func invocation() throws -> Invocation {
     Invocation(method: Self.method, arguments: Arguments([try SmallBytes(encoding: self)]))
@@ -39,18 +41,48 @@ struct IndexRequest: Codable {
     _ state: ActorShard, in shard: UInt32, _ runtime: ActorRuntime,
     _ answer: @escaping (SmallBytes?) -> Void, reply: @escaping (Page) -> SmallBytes?
   ) {
+    search(state, after: [], number: 0, in: shard, runtime, answer, reply)
+  }
+
+  private func search(
+    _ state: ActorShard, after earlier: [[UInt8]], number: Int, in shard: UInt32,
+    _ runtime: ActorRuntime, _ answer: @escaping (SmallBytes?) -> Void,
+    _ reply: @escaping (Page) -> SmallBytes?
+  ) {
+    let countMax = min(max(1, countMax), Self.countMax)
+    let (part, afterGap) = state.indexGaps?.divide(range) ?? (range, nil)
     let search = (state.indexes ?? IndexTable()).search(
-      range, in: state.runs, countMax: min(max(1, countMax), Self.countMax))
+      part, in: state.runs, countMax: countMax - earlier.count,
+      lookahead: min(1 << (3 * number), 4096))
+    let (learn, epoch) = (state.indexGaps?.beginSearch(), state.epoch)
     runtime.reader.finish(search, decode: { $0 }) { result in
+      learn?((try? result.get())?.deadRanges ?? [])
       guard runtime.workers != nil else { return }
       switch result {
       case .success(let found):
         runtime.coldReadCounts[Int(shard)] += found.readCount
-        answer(reply(Page(rows: found.keys, rest: found.rest)))
+        let page = Page(rows: earlier + found.keys, rest: found.rest.map(rest) ?? afterGap)
+        guard let rest = page.rest, page.rows.count < countMax, number + 1 < Self.searchesMax else {
+          return answer(reply(page))
+        }
+        runtime.later {
+          guard let state = runtime.access.machine(of: shard)?.state, state.epoch == epoch else {
+            return answer(reply(page))
+          }
+          IndexRequest(type: type, index: index, range: rest, countMax: countMax).search(
+            state, after: page.rows, number: number + 1, in: shard, runtime, answer, reply)
+        }
       case .failure(let error) where error.isPermanent: answer(error.result(.notDone).encoded)
       case .failure: answer(nil)
       }
     }
+  }
+
+  /// What is left of the whole range, given what is left of its first part.
+  private func rest(from part: KeyRange) -> KeyRange {
+    var rest = range
+    if range.isDescending { rest.upper = part.upper } else { rest.lower = part.lower }
+    return rest
   }
 
   private func incompleteness(in state: ActorShard, _ runtime: ActorRuntime) -> String? {

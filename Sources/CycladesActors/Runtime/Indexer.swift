@@ -16,6 +16,9 @@ final class Indexer {
     var stuck = Set<IndexID>()
     var firstFailure: String?
     var failureCount = 0
+    /// The actors that have failed, unless they are more than a page. A retry visits only them.
+    var failed: [ActorAddress]? = []
+    var retries: [ActorAddress]?
     var isBusy = false
     /// Set when a visit has trapped, and so the process is about to end.
     var isOver = false
@@ -143,11 +146,16 @@ final class Indexer {
 
   private func advance(_ pass: Pass, of type: ExactString, _ state: ActorShard) {
     let now = runtime.reactor.now
-    guard !pass.isBusy, !pass.isOver, now >= pass.resumesAt else { return }
+    guard !pass.isBusy, !pass.isOver, now >= pass.resumesAt, !runtime.budget.isDiskFull else {
+      return
+    }
     guard let count = state.countByType[type.text] else { return finish(pass, of: type) }
     guard runtime.fills.admit(count, of: type, in: shard, at: now) else { return }
     pass.isBusy = true
     if pass.keys == nil { pass.startedAt = now }
+    if let page = pass.retries.take() {
+      return visit(page, pass) { [self] in visited(page, pass, of: type) }
+    }
     // An actor that is stored after this copy of the shard has its entries from its own commit.
     runtime.reactor.offload("indexes") { [known = pass.keys, after = pass.fill.after] in
       Result {
@@ -192,7 +200,9 @@ final class Indexer {
     }
     pass.stuck.formUnion(indexes)
     pass.failureCount += 1
-    pass.firstFailure = pass.firstFailure ?? "\(actor): \(reason)"
+    if pass.failureCount < Self.pageCount { pass.failed?.append(actor) } else { pass.failed = nil }
+    // The least, so that the order of the replies does not change the problem.
+    pass.firstFailure = [pass.firstFailure, "\(actor): \(reason)"].compactMap(\.self).min()
   }
 
   /// Completes the indexes that have all actors, although others are stuck. The catalog ends only whole
@@ -224,6 +234,7 @@ final class Indexer {
       log(.advance(type: type, pass.fill))
     }
     completeOthers(pass, of: type)
+    pass.retries = pass.failed
     retry(pass)
   }
 
@@ -236,6 +247,7 @@ final class Indexer {
     pass.stuck = []
     pass.firstFailure = nil
     pass.failureCount = 0
+    pass.failed = []
     pass.isBusy = false
   }
 

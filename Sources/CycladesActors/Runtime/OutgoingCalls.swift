@@ -1,4 +1,5 @@
 import CycladesReplicated
+import CycladesReplication
 import CycladesState
 import CycladesTransport
 
@@ -67,7 +68,7 @@ final class OutgoingCalls {
   private var free: [Int] = []
   /// By shard.
   private var slots: [Slots]
-  private var window = SendWindow()
+  private var window: SendWindow
   /// For shards without a replica on this node: where the leader was last said to be.
   private var hints: [UInt32: NodeID] = [:]
 
@@ -82,6 +83,7 @@ final class OutgoingCalls {
   init(_ runtime: ActorRuntime) {
     self.runtime = runtime
     session = runtime.reactor.random()
+    window = SendWindow(bytesMax: runtime.access.sendWindow)
     slots = Array(repeating: Slots(), count: runtime.options.shards)
   }
 
@@ -121,9 +123,7 @@ final class OutgoingCalls {
 
   private func send(_ call: inout Call, to chosen: NodeID? = nil) {
     guard let target = chosen ?? route(to: call.shard) else { return }
-    let isLarge =
-      call.request.byteCount >= SendWindow.callBytesMin && target != runtime.node
-      && canInquire(call)
+    let isLarge = call.request.byteCount >= SendWindow.callBytesMin && target != runtime.node
     if isLarge, !window.hasRoom(to: target) {
       if exchange(&call.queuesFor, with: target) != target {
         window.enqueue((call.index, call.sequence), for: target)
@@ -144,7 +144,7 @@ final class OutgoingCalls {
     guard isLarge else { return }
     call.occupies = target
     window.noteSent(request.count, to: target)
-    inquire(&call, at: target)
+    if canInquire(call) { inquire(&call, at: target) }
   }
 
   /// A leader keeps no slots for the runtime's own calls.
@@ -273,7 +273,10 @@ final class OutgoingCalls {
   private func isDue(_ call: Call, at now: Instant) -> Bool {
     guard let (target, sentAt) = call.sent else { return true }
     guard target != runtime.node, now - sentAt >= .milliseconds(100) else { return false }
-    return now - sentAt >= Self.resendInterval
+    // Such a call is sent again whole, which a slow link must have time for.
+    let isCrowded =
+      !canInquire(call) && runtime.access.sendWindow(to: target) < LinkCongestion.windows.upperBound
+    return now - sentAt >= Self.resendInterval * (isCrowded ? 8 : 1)
       || runtime.access.knownLeader(of: call.shard) ?? target != target
   }
 
@@ -297,7 +300,7 @@ final class OutgoingCalls {
   }
 
   func abandon() {
-    window = SendWindow()
+    window = SendWindow { _ in 0 }
     for index in open(where: { _ in true }) { fail(index, .interrupted, "the node has stopped") }
   }
 

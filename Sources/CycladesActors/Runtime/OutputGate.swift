@@ -16,6 +16,7 @@ final class OutputGate {
     fileprivate(set) var works: [Work] = []
     /// Each is told whether the batch has committed.
     fileprivate(set) var completions: [(Bool) -> Void] = []
+    fileprivate var freesSpace = false
   }
 
   private enum Flight { case none, waiting, confirmed, committed, failed }
@@ -31,8 +32,10 @@ final class OutputGate {
   private var spares: [Batch] = []
   private var flight = Flight.none
   private var lingersUntil: Instant?
+  /// What the batch in flight takes of the `BatchWindow`.
+  private var windowByteCount = 0
 
-  /// Whether records wait because a node's disk is behind with its runs.
+  /// Whether records wait because a node's disk is behind with its runs, or is making room.
   private(set) var isThrottled = false
 
   private static let lingerTime = Duration.milliseconds(1)
@@ -73,7 +76,11 @@ final class OutputGate {
 
   /// - Parameter byteCount: The size of the record, apart from `Commit.overheadMax`.
   @inline(__always) func append(byteCount: Int, _ record: (inout Reply) -> Void) {
-    if let open, open.command.byteCount + byteCount > bytesMax { self.open = nil }
+    if let open, open.command.byteCount > 0,
+      open.command.byteCount + byteCount > min(bytesMax, runtime.batchWindow.bytesMax)
+    {
+      self.open = nil
+    }
     let batch = current
     if batch.command.byteCount == 0 { batch.command.append(contentsOf: header) }
     record(&batch.command)
@@ -88,6 +95,9 @@ final class OutputGate {
     let bytes = Reply.bytes { for kind in kinds { ActorCommand(kind).append(to: &$0) } }
     append(byteCount: bytes.count) { $0.append(contentsOf: bytes) }
   }
+
+  /// The records so far do not wait for a disk, because the last of them makes room on it.
+  func markAsFreeingSpace() { current.freesSpace = true }
 
   /// Holds the work until all records so far have committed, and the epoch is confirmed.
   func hold(_ work: Work) {
@@ -109,6 +119,8 @@ final class OutputGate {
     guard flight != .none, flight != .waiting, let batch = batches.popFirst() else { return }
     let isDone = flight == .committed || flight == .confirmed && replica?.epoch == epoch
     flight = .none
+    if windowByteCount > 0 { leaveWindow() }
+    batch.freesSpace = false
     body(batch, isDone)
     for completion in batch.completions { completion(isDone) }
     batch.command.clear(keptBytesMax: 64 << 10)
@@ -117,13 +129,20 @@ final class OutputGate {
     if spares.count < 2 { spares.append(batch) }
   }
 
+  private func leaveWindow() {
+    runtime.batchWindow.release(exchange(&windowByteCount, with: 0), of: shard)
+    runtime.batchWindow.next.map(runtime.wake)
+  }
+
   private var replica: ActorShard? { runtime.access.machine(of: shard)?.state }
 
   /// - Parameter expectsWork: Whether methods are running. A batch with only deliveries then waits
   ///   briefly for them, or a busy actor's commits would get only every second batch.
   func proposeNext(expectsWork: Bool) {
     guard flight == .none, let batch = batches.first else { return }
-    isThrottled = runtime.budget.isDiskSlow && batch.command.byteCount > 0
+    isThrottled =
+      !runtime.budget.admitsWrites && batch.command.byteCount > 0
+      && !batches.contains(where: \.freesSpace)
     if isThrottled { return }
     if expectsWork, batch.works.isEmpty, open === batch {
       if lingersUntil == nil {
@@ -133,12 +152,18 @@ final class OutputGate {
       if runtime.reactor.now < lingersUntil! { return }
     }
     lingersUntil = nil
+    if case let byteCount = batch.command.byteCount, byteCount >= BatchWindow.batchBytesMin {
+      guard runtime.batchWindow.admit(byteCount, of: shard) else { return }
+      windowByteCount = byteCount
+      runtime.batchWindow.next.map(runtime.wake)
+    }
     if open === batch { open = nil }
     flight = .waiting
     if batch.command.byteCount == 0 {
       if runtime.bug == .staleRead { return landed(.committed) }
       return runtime.access.confirmRead(of: shard, onConfirmation)
     }
+    runtime.budget.noteWrite(byteCount: batch.command.byteCount)
     runtime.access.write(batch.command.bytes, to: shard, onReply)
     if runtime.bug == .staleCommit {
       let copy = Self.header(epoch: epoch + 1) + batch.command.bytes[header.count...]
@@ -148,6 +173,7 @@ final class OutputGate {
 
   /// Fails all that is held.
   func close() {
+    leaveWindow()
     open = nil
     for batch in exchange(&batches, with: []) {
       for completion in batch.completions { completion(false) }

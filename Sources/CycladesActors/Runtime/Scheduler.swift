@@ -202,7 +202,7 @@ final class Scheduler {
         isFillingIndexes: isFillingIndexes, hasTrappedIndex: hasTrappedIndex,
         appVersion: appVersion, usesLatestFormats: usesLatestFormats,
         commitBytesMax: runtime.commandBytesMax - Commit.overheadMax - activation.name.count,
-        room: room)
+        room: room, mustFreeSpace: runtime.budget.diskLevel == .exhausted)
       activation.prefersMessage = runsCalls
       activation.isRunning = true
       runningCount += 1

@@ -1,3 +1,4 @@
+import CycladesReplicated
 import CycladesReplication
 import CycladesState
 import CycladesTransport
@@ -26,11 +27,24 @@ struct Sealer {
     guard let sealBytes = budget.sealBytes else { return nil }
     if let cold = machine.state.cold {
       // A compaction rewrites all that is left, so it waits for much garbage while there is room.
-      let garbage = cold.peakByteCount - cold.byteCount
-      let share = cold.peakByteCount / (budget.isDiskFull ? 64 : 4)
-      if garbage > max(share, budget.isDiskFull ? 0 : sealBytes) { return true }
+      let isShort = budget.diskLevel >= .short
+      let deleted = cold.peakByteCount - cold.byteCount
+      if deleted > (isShort ? cold.peakByteCount / 64 : max(cold.peakByteCount / 4, sealBytes)) {
+        return true
+      }
+      if isShort, !budget.ignoresRewrites, hasReplacedRows(machine) { return true }
     }
-    return machine.bufferedByteCount >= sealBytes ? false : nil
+    // A buffer takes room in the log, in a snapshot and in its run, so a short disk gets small ones.
+    let bytesMax =
+      budget.diskLevel >= .short ? min(sealBytes, max(sealBytes / 32, 32 << 10)) : sealBytes
+    return machine.bufferedByteCount >= bytesMax ? false : nil
+  }
+
+  /// Whether rewrites have left garbage that is worth a compaction on a short disk.
+  private static func hasReplacedRows(_ machine: TypedMachine<ActorShard>) -> Bool {
+    let runs = machine.state.runs
+    return !runs.awaitsCompaction && runs.byteCount > machine.compactedByteCount
+      && runs.byteCount - runs.oldestByteCount > runs.oldestByteCount / 16
   }
 
   mutating func tick(_ machine: TypedMachine<ActorShard>, _ budget: StorageBudget, at now: Instant)
@@ -43,6 +57,7 @@ struct Sealer {
       sealCount += 1
       auditAt = nil
       gate.append(.seal(compacts: compacts))
+      if compacts { gate.markAsFreeingSpace() }
     } else if let due = auditAt, now >= due {
       auditAt = nil
       gate.append(.audit)
@@ -77,16 +92,19 @@ struct Sealer {
     }
   }
 
-  /// Stores a sealed state whole again once its deltas outweigh it. Otherwise a small, busy actor would
+  /// Stores a sealed state whole again once its deltas outweigh it. Otherwise a busy actor would
   /// leave a chain of them that only the largest merge ends.
   func rebaseIfDue(_ activation: Activation, _ budget: StorageBudget) {
     let footprint = activation.footprint
     guard sealCount > 0, footprint.bufferedAt != sealCount, let state = footprint.state,
       let byteCount = footprint.byteCount, footprint.deltaByteCount > byteCount,
-      byteCount <= min((budget.sealBytes ?? 0) / 2, activation.rules.commitBytesMax / 2)
+      budget.diskLevel < .exhausted,
+      case let isStaged = byteCount > activation.rules.commitBytesMax / 2,
+      !isStaged || activation.rules.usesLatestFormats
     else { return }
     let name = activation.name.withBytes { [UInt8](copying: $0) }
-    let row = state.withRow { [UInt8](copying: $0) }
+    if isStaged { stage(state.withRow { SmallBytes(copying: $0) }, activation) }
+    let row = isStaged ? [] : state.withRow { [UInt8](copying: $0) }
     gate.append(.rebase(name: name, row: row), byteCount: name.count + row.count)
     activation.footprint.deltaByteCount = 0
     activation.footprint.bufferedAt = sealCount
@@ -100,7 +118,7 @@ extension RunError {
   func result(_ outcome: ActorError.Outcome) -> CallResult {
     .failure(
       .damaged, outcome,
-      "\(self), and no other replica has sent it. Bring one back, or restore the cluster from a backup"
+      "\(self), and no other replica has sent it. Bring one back, restore a backup, or give it up with `recover(discardingDamage:)`"
     )
   }
 }

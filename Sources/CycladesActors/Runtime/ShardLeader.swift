@@ -22,6 +22,7 @@ final class ShardLeader {
   private var sealer: Sealer
   private let indexer: Indexer
   private let eraser: Eraser
+  private let sweeper: IndexSweeper
   let watchers: WatchSessions
   private(set) var calls = IncomingCalls()
   private var hasNewEvents = false
@@ -43,6 +44,7 @@ final class ShardLeader {
     relay = MessageRelay(shard, machine, gate, runtime)
     indexer = Indexer(shard, machine.state, gate, scheduler, runtime)
     eraser = Eraser(gate, runtime)
+    sweeper = IndexSweeper(shard, runtime)
     watchers = WatchSessions(gate, runtime)
     aliases = runtime.methodNames.aliases(remembering: machine.state.renames)
     logRenames(machine.state)
@@ -65,6 +67,7 @@ final class ShardLeader {
     relay.stop()
     indexer.stop()
     eraser.stop()
+    sweeper.stop()
     watchers.stop()
     gate.close()
     for work in exchange(&calls, with: IncomingCalls()).all {
@@ -83,6 +86,7 @@ final class ShardLeader {
     relay.tick(machine)
     indexer.tick(machine.state)
     eraser.tick(machine)
+    sweeper.tick(machine)
     watchers.tick()
     logRenames(machine.state)
   }
@@ -168,7 +172,9 @@ final class ShardLeader {
       machine.keptResult(work.identity!, of: activation.actor, at: runtime.logTime) == nil,
       case let lookups = machine.state.lookups(of: key, of: activation.actor), !lookups.isEmpty
     {
-      runtime.later { [self] in search(lookups[...], for: work, activation) }
+      // An erasure may end before the search does.
+      let erasures = machine.state.erasures
+      runtime.later { [self] in search(lookups[...], erasures, for: work, activation) }
       return true
     }
     return admit(work, activation, sealedReply: nil)
@@ -176,7 +182,7 @@ final class ShardLeader {
 
   /// No other call with this key runs meanwhile, so what the runs lack stays absent.
   private func search(
-    _ lookups: ArraySlice<(name: String, lookup: RunLookup)>, for work: Work,
+    _ lookups: ArraySlice<(name: String, lookup: RunLookup)>, _ erasures: Erasures?, for work: Work,
     _ activation: Activation
   ) {
     let (identity, id) = (work.identity!, work.call!.id)
@@ -191,9 +197,9 @@ final class ShardLeader {
       case .success(let found):
         runtime.coldReadCounts[Int(shard)] += found.readCount
         guard let kept = found.value, found.deadline > runtime.logTime else {
-          return search(lookups.dropFirst(), for: work, activation)
+          return search(lookups.dropFirst(), erasures, for: work, activation)
         }
-        let stored = machine?.state.keyedResult(kept, named: name) ?? kept
+        let stored = erasures?.covers(name, kept) == true ? KeyedResult.erased : kept
         end(with: .answer(id, KeyedResult(stored).answer(to: identity.key!), isFinal: true))
       case .failure(let error) where error.isPermanent:
         // An earlier attempt may have committed.
@@ -217,8 +223,17 @@ final class ShardLeader {
       return true
     }
     activation.callCount -= 1
-    if calls.remove(call.id) { runtime.send(reply, about: shard, to: call.origin) }
-    runtime.slots.release(work)
+    defer { runtime.slots.release(work) }
+    guard calls.remove(call.id) else { return false }
+    guard work.key != nil, !hasResigned, case .answer = reply else {
+      runtime.send(reply, about: shard, to: call.origin)
+      return false
+    }
+    // A successor may have erased the result.
+    gate.hold { [runtime, shard] isDone in
+      let redirect = NodeMessage.redirect(call.id, leader: nil, isVoid: true)
+      runtime.send(isDone ? reply : redirect, about: shard, to: call.origin)
+    }
     return false
   }
 

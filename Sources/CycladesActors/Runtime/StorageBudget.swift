@@ -8,7 +8,10 @@ import CycladesTransport
 /// An eighth is for the write buffers, a quarter for sealed ones that wait for the disk, and up to half
 /// for active actors.
 struct StorageBudget {
-  enum Alarm: UInt8, CaseIterable { case slowDisk, fullDisk }
+  /// These values are on the wire.
+  enum Alarm: UInt8, CaseIterable {
+    case slowDisk, fullDisk, shortDisk, exhaustedDisk, diskBeyondHelp
+  }
 
   /// What the reactors of a node share.
   final class Alarms: Sendable {
@@ -37,7 +40,17 @@ struct StorageBudget {
   private let byteCount: Int
   /// These hold for any node of the cluster.
   private(set) var isDiskSlow = false
-  private(set) var isDiskFull = false
+  private(set) var diskLevel = DiskLevel.normal
+  var isDiskFull: Bool { diskLevel >= .full }
+  /// The most data that this reactor has had since a disk became full.
+  private var liveBytesWhenFull = 0
+  /// Set when a full disk is no longer waited for, until it has room.
+  private var leavesFullDiskBehind = false
+  private let hasSpareReplica: Bool
+  /// A planted bug.
+  let ignoresRewrites: Bool
+  /// What the leaders may write until the next tick.
+  private var burstBytes = Int.max
   /// Whether the actors that were not used lately are to be evicted now.
   private(set) var isOverBudget = false
 
@@ -45,6 +58,8 @@ struct StorageBudget {
   private static let sealByteCounts = 4 << 10...4 << 20
   /// More runs than this in a shard mean that the merges are behind.
   private static let runCountMax = 48
+  /// So little data is not what has filled a disk.
+  private static let negligibleBytes = 16 << 20
 
   init(
     _ options: ActorOptions, nodeBytes: Int, reactorCount: Int, alarms: Alarms, hasDisk: Bool
@@ -54,12 +69,22 @@ struct StorageBudget {
       hasDisk ? options.sealBytes ?? min(max(share, bounds.lowerBound), bounds.upperBound) : nil
     byteCount = nodeBytes / reactorCount
     self.alarms = alarms
+    hasSpareReplica = options.replicationFactor >= 3
+    ignoresRewrites = options.plantedBug == .rewritesFillDisk
   }
+
+  /// The room for the commands that an archiver has yet to fetch.
+  var tailBytesMax: Int { max(byteCount / 8, CommandTail.shareMin * CommandTail.sharesMax) }
 
   private var activeBytesTarget: Int { byteCount / 3 }
 
   /// An actor counts with at most this. A larger one would otherwise be evicted after each call.
   var actorBytesMax: Int { activeBytesTarget / 4 }
+
+  var admitsWrites: Bool { !isDiskSlow && burstBytes > 0 }
+
+  /// The log takes at least a block for each.
+  mutating func noteWrite(byteCount: Int) { burstBytes -= max(byteCount, 4 << 10) }
 
   mutating func noteActive(byteCount: Int, recentByteCount: Int) {
     let target = activeBytesTarget
@@ -67,11 +92,16 @@ struct StorageBudget {
   }
 
   /// Returns the notices for the other nodes.
-  mutating func tick(_ status: RunStatus, reactor: Int, at now: Instant) -> [NodeMessage] {
+  ///
+  /// - Parameter nodeCount: Gives the number of reachable nodes, with this one.
+  mutating func tick(
+    _ status: RunStatus, reactor: Int, of node: NodeID, nodeCount: () -> Int, at now: Instant
+  ) -> [NodeMessage] {
     let isBehind =
       status.unwrittenBytes > max(byteCount / 4, 1 << 20) || status.runCountMax > Self.runCountMax
     var notices: [NodeMessage] = []
-    func update(_ alarm: Alarm, _ isRaised: Bool) -> Bool {
+    /// Returns the nodes that raise it.
+    func update(_ alarm: Alarm, _ isRaised: Bool) -> Set<NodeID> {
       alarms.states.withLock { states in
         var state = states[Int(alarm.rawValue)]
         defer { states[Int(alarm.rawValue)] = state }
@@ -79,13 +109,35 @@ struct StorageBudget {
         if let notice = state.cluster.tick(isRaised: state.reactors != 0, at: now) {
           notices.append(.alarm(alarm.rawValue, isRaised: notice))
         }
-        return state.reactors != 0 || state.cluster.peer != nil
+        return state.reactors == 0 ? state.cluster.raisers : state.cluster.raisers.union([node])
       }
     }
-    let isSlow = update(.slowDisk, isBehind && status.isProgressing)
-    let isFull = update(.fullDisk, status.isDiskFull)
-    isDiskSlow = isSlow
-    isDiskFull = isFull
+    let waits = status.isReclaiming && !ignoresRewrites
+    let slow = update(.slowDisk, isBehind && status.isProgressing || waits)
+    let short = update(.shortDisk, status.diskLevel >= .short)
+    let full = update(.fullDisk, status.diskLevel >= .full)
+    let exhausted = update(.exhaustedDisk, status.diskLevel == .exhausted)
+    let beyondHelp = update(.diskBeyondHelp, status.isBeyondHelp)
+
+    // One node whose disk is beyond help falls behind, if the others have a quorum. They do not let the
+    // data outgrow it, unless that data is gone and it still has no room.
+    let isDispensable = full.count == 1 && full == beyondHelp && hasSpareReplica && nodeCount() >= 3
+    liveBytesWhenFull = full.isEmpty ? 0 : max(liveBytesWhenFull, status.liveBytes)
+    leavesFullDiskBehind =
+      isDispensable
+      && (leavesFullDiskBehind
+        || status.liveBytes <= max(liveBytesWhenFull / 2, Self.negligibleBytes))
+    isDiskSlow = !slow.isEmpty
+    diskLevel =
+      if leavesFullDiskBehind {
+        .normal
+      } else if !exhausted.isEmpty, !isDispensable, !ignoresRewrites {
+        .exhausted
+      } else {
+        !full.isEmpty ? .full : !short.isEmpty ? .short : .normal
+      }
+    let burst = diskLevel == .normal ? status.burstBytes.usual : status.burstBytes.whenShort
+    burstBytes = ignoresRewrites ? .max : min(burstBytes, 0) + burst
     return notices
   }
 }

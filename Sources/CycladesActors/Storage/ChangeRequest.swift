@@ -19,6 +19,8 @@ struct ChangeRequest: Sendable {
   /// What the rest of the commit leaves of `storedBytesMax`, which may be negative. A state may
   /// always shrink.
   var growthMax = Int.max
+  /// Whether the state must shrink by at least the size of the commit, because a disk has no room.
+  var mustFreeSpace = false
   var appVersion: Int32 = 1
   /// Set if only the indexed values are needed.
   var storesNothing = false

@@ -134,7 +134,7 @@ struct StateTracker {
   private mutating func replace(with bytes: RawSpan, _ request: ChangeRequest) throws -> StateChange
   {
     guard bytes.byteCount <= request.changeBytesMax else { throw DeltaWriter.TooLarge() }
-    try checkGrowth(to: bytes.byteCount, request)
+    try checkGrowth(to: bytes.byteCount, writing: bytes.byteCount, request)
     commit(bytes, [])
     return StateChange(bytes: committed.bytes)
   }
@@ -155,18 +155,21 @@ struct StateTracker {
       throw Refusal.tooLarge(
         "its durable collections would have \(total) bytes, above `collectionBytesMax`")
     }
-    try checkGrowth(to: bytes.byteCount + total, request)
+    try checkGrowth(to: bytes.byteCount + total, writing: delta.bytes?.count ?? 0, request)
     writer.notePaths()
     _ = consume writer
     commit(bytes, delta.collections)
     return delta.bytes.map { StateChange(bytes: $0, isDelta: true) }
   }
 
-  @inline(__always) private func checkGrowth(to byteCount: Int, _ request: ChangeRequest) throws {
-    guard byteCount > request.growthMax else { return }
+  @inline(__always) private func checkGrowth(
+    to byteCount: Int, writing written: Int, _ request: ChangeRequest
+  ) throws {
+    guard byteCount > request.growthMax || request.mustFreeSpace else { return }
     let isNew = !wasStored && origin != .stored
     let growth = byteCount - (isNew ? 0 : committed.bytes.count + committed.collectionByteCount)
     if growth >= 0, growth > request.growthMax { throw Refusal.memoryLimit }
+    if request.mustFreeSpace, written > -growth { throw Refusal.memoryLimit }
   }
 
   private mutating func commit(_ bytes: RawSpan, _ collections: [CommittedCollection]) {

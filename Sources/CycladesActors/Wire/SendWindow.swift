@@ -7,14 +7,17 @@ struct SendWindow {
   /// A call by its index and sequence.
   typealias Ticket = (index: Int, sequence: UInt64)
 
+  private let bytesMax: (NodeID) -> Int
   private var byteCounts: [NodeID: Int] = [:]
   private var waiting: [NodeID: Deque<Ticket>] = [:]
 
   /// Smaller calls bypass the window.
   static let callBytesMin = 8 << 10
-  private static let bytesMax = 4 << 20
 
-  func hasRoom(to node: NodeID) -> Bool { byteCounts[node] ?? 0 < Self.bytesMax }
+  /// - Parameter bytesMax: Follows the speed of the link to a node.
+  init(bytesMax: @escaping (NodeID) -> Int) { self.bytesMax = bytesMax }
+
+  func hasRoom(to node: NodeID) -> Bool { byteCounts[node] ?? 0 < bytesMax(node) }
 
   mutating func noteSent(_ byteCount: Int, to node: NodeID) {
     byteCounts[node, default: 0] += byteCount

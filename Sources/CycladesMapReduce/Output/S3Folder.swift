@@ -29,6 +29,20 @@ package struct S3Folder {
     }
   }
 
+  /// The objects and folders directly below the prefix.
+  package func names() throws -> [String] {
+    let (objects, folders) = try client.children(path, prefix: path.folder)
+    return (objects.map(\.key) + folders.map { String($0.dropLast()) }).map {
+      $0.utf8.dropFirst(path.folder.utf8.count).text
+    }
+  }
+
+  /// By a listing, because a reply to HEAD does not tell an absent object from a wrong path.
+  package func has(_ name: String) throws -> Bool {
+    let key = path.appending(name).key
+    return try client.list(path, prefix: key).contains { $0.key == key }
+  }
+
   /// Runs `body` as the only writer of an empty prefix, or returns false.
   ///
   /// Not every server has conditional writes. Each writer therefore puts a marker and then lists
@@ -69,14 +83,15 @@ package struct S3Folder {
 
   /// Writes a small object with one request.
   package func put(_ name: String, _ bytes: [UInt8]) throws {
-    try client.request("PUT", path.appending(name), body: bytes)
+    try client.request("PUT", path.appending(name), body: bytes) { $0.headers["etag"] != nil }
   }
 
   package func contents(of name: String) throws -> [UInt8] {
     try client.request("GET", path.appending(name)).body
   }
 
-  package func remove(_ name: String) throws { try client.request("DELETE", path.appending(name)) }
+  /// At most 1,000, which may be absent.
+  package func remove(_ names: [String]) throws { try client.delete(names.map(path.appending)) }
 
   package func download(_ name: String, byteCount: Int, _ take: ([UInt8]) throws -> Void) throws {
     for start in stride(from: 0, to: byteCount, by: Self.rangeBytes) {

@@ -136,7 +136,7 @@ final class S3Output: JobOutput {
       try checkOwner()
       abortUploads()
       try remove(Self.names(in: folder, overwrites: true, client))
-      try client.request("DELETE", marker)
+      try client.delete([marker])
     } catch {
       // The marker stays, and keeps jobs from reading what is left.
     }

@@ -89,7 +89,7 @@ extension AppStatus {
 extension AppStatus.Actors {
   private static let stuckMilliseconds = 60_000
   private static let blockedMilliseconds = 10_000
-  private static let staleArchiveMilliseconds = 300_000
+  private static let staleArchiveMilliseconds = 30_000
 
   /// Adds up the figures of shards.
   package init(merging shards: [UInt32: Self]) {
@@ -150,7 +150,7 @@ extension AppStatus.Actors {
     }
     if let age = archiveAgeMilliseconds, age > Self.staleArchiveMilliseconds {
       texts.append(
-        "The archive ends \(age / 60_000) minutes ago. Check that the archiver runs, and has room.")
+        "The archive ends \(age / 1000) seconds ago. Check that the archiver runs, and can write.")
     }
     return (releaseCheck?.problems ?? []) + (storage?.problems ?? []) + (indexFills?.problems ?? [])
       + texts.map { AppStatus.Problem(severity: "warning", text: $0) }

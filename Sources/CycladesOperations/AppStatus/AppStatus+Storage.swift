@@ -49,8 +49,9 @@ extension AppStatus.Storage {
     var texts: [String] = []
     if damagedRuns > 0 {
       texts.append(
-        "\(damagedRuns) \(damagedRuns == 1 ? "run is" : "runs are") damaged. If no other replica "
-          + "repairs that, restore the cluster from a backup.")
+        "\(damagedRuns) \(damagedRuns == 1 ? "file of a run is" : "files of runs are") damaged. "
+          + "The nodes' logs name them. If no other replica "
+          + "repairs that, give it up with `recover(discardingDamage:)`, or restore a backup.")
     }
     if isDiskFull {
       texts.append("A disk is full, so actors cannot grow. Delete data, or enlarge it.")

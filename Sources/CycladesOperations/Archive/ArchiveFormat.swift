@@ -26,16 +26,20 @@ package enum ArchiveFormat {
 
   /// A consistent cut, to which the shards can be replayed.
   struct Mark: Codable, Sendable {
-    /// By the archiver's clock, just after the cut.
+    /// By the archiver's clock, just after the cut. If that is far from the cluster's, by the latter.
     var time: UInt64
     var cut: AppBackup.Cut
     /// By shard.
     var counts: [UInt64]
+    /// What the archiver's clock showed in that case.
+    var disputedTime: UInt64?
   }
 
   struct Base: Codable, Sendable {
     var manifest: AppBackup.Manifest
     var counts: [UInt64]
+    /// By shard; `nil` in format 1.
+    var histories: [UInt64]?
   }
 
   struct Segment: Codable, Sendable {
@@ -45,6 +49,8 @@ package enum ArchiveFormat {
     var commands: [Int: ArchivedCommands]
     /// Needs no command of a later segment.
     var mark: Mark?
+    /// The size of the earlier segments; `nil` in format 1.
+    var offset: Int?
   }
 
   package static let headerName = BackupDirectory.archiveHeader
@@ -56,7 +62,8 @@ package enum ArchiveFormat {
   static let markAgeMax: UInt64 = 5000
 
   private static let magic = Array("cyclades archive\n".utf8)
-  private static let format: UInt32 = 1
+  /// Format 2 has what an archiver needs to continue a chain, and commands of cluster version 9.
+  private static let format: UInt32 = 2
 
   private static func padded(_ number: UInt64, to width: Int) -> String {
     String(repeating: "0", count: max(0, width - String(number).count)) + String(number)
@@ -102,10 +109,10 @@ package enum ArchiveFormat {
     guard input.read(byteCount: magic.count) == magic, let found = input.read(UInt32.self),
       bytes.rawSpan.littleEndianInteger(at: all.count, as: UInt64.self) == checksum
     else { throw damage("\(file) is corrupt") }
-    guard found == format else {
+    guard (1...format).contains(found) else {
       throw ReplicationError(
         .incompatibleVersion,
-        "\(file) has archive format \(found), but this release reads format \(format). Upgrade Cyclades"
+        "\(file) has archive format \(found), but this release reads up to \(format). Upgrade Cyclades"
       )
     }
     guard let content = try? StateCodec<Content>.codable().decode(Array(all[input.offset...]))
@@ -116,8 +123,6 @@ package enum ArchiveFormat {
   }
 
   static func damage(_ problem: String) -> ReplicationError {
-    ReplicationError(
-      .damagedLog,
-      "\(problem). Choose a time that does not need it, or use another copy of the archive")
+    ReplicationError(.damagedLog, problem)
   }
 }

@@ -11,7 +11,7 @@ package struct ArchiveRenewal: Codable, Sendable {
   /// The last time that the archive can restore.
   package let restorableAt: UInt64?
   package let isFinal: Bool
-  /// What each replica keeps of its latest commands. The node sets it.
+  /// A replica's share of its node's room for the latest commands. The node sets it.
   package var tailBytesMax = 0
 
   package static let lifetimeMilliseconds: UInt64 = 15_000

@@ -1,12 +1,15 @@
 package import CycladesReplication
+import Glibc
 
-/// Where an archiver puts its files, by their paths in the archive. Every method blocks.
+/// Where an archiver puts its files, by their paths in the archive. Every method blocks, and a listing is
+/// whole or throws.
 package protocol ArchiveStore: Sendable {
   var name: String { get }
 
   func create() throws
   /// What is directly in the archive, or in one of its chains.
   func names(in chain: String?) throws -> [String]
+  func has(_ path: String) throws -> Bool
   func read(_ path: String) throws -> [UInt8]
   /// Atomically and durably.
   func write(_ bytes: [UInt8], to path: String) throws
@@ -14,8 +17,10 @@ package protocol ArchiveStore: Sendable {
   func makeFolder(for chain: String) throws -> BackupDirectory
   /// Moves files of that folder into the archive.
   func publish(_ files: [String], of chain: String) throws
-  /// Removes its `ArchiveFormat.markers` first, so that no chain looks whole that is not.
-  func remove(_ chain: String) throws
+  /// They may be absent.
+  func remove(_ files: [String], of chain: String) throws
+  /// Removes what is left of a chain without its files.
+  func removeFolder(of chain: String) throws
 }
 
 package struct ArchiveFolder: ArchiveStore {
@@ -37,6 +42,10 @@ package struct ArchiveFolder: ArchiveStore {
     try Files.names(in: chain.map { "\(path)/\($0)" } ?? path)
   }
 
+  package func has(_ file: String) throws -> Bool {
+    try Files.ifPresent(Files.open("\(path)/\(file)", O_RDONLY)).map(Files.close) != nil
+  }
+
   package func read(_ file: String) throws -> [UInt8] { try Files.contents(of: "\(path)/\(file)") }
 
   package func write(_ bytes: [UInt8], to file: String) throws {
@@ -55,10 +64,11 @@ package struct ArchiveFolder: ArchiveStore {
     try Files.syncFolder("\(path)/\(chain)")
   }
 
-  package func remove(_ chain: String) throws {
-    for file in ArchiveFormat.markers { try? Files.remove("\(path)/\(chain)/\(file)") }
-    try Files.removeTree("\(path)/\(chain)")
+  package func remove(_ files: [String], of chain: String) throws {
+    for file in files { try Files.removeTree("\(path)/\(chain)/\(file)") }
   }
+
+  package func removeFolder(of chain: String) throws { try Files.removeTree("\(path)/\(chain)") }
 
   package func create() throws { try Files.makeFolder(path) }
 }

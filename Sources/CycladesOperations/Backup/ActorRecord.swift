@@ -38,6 +38,10 @@ package enum ActorRecord: Codable, Sendable {
   /// A message in this shard's outbox. It is a duplicate if its target has it as `delivered`.
   case outgoing(message: Message, target: Int, index: UInt64)
   case delivered(source: Int, through: UInt64)
+  /// From format 2 on, the first item of a shard with indexes: which it has, and which are complete.
+  case indexCatalog(SmallBytes)
+  /// What the indexes have of the actor whose state is the next item.
+  case indexEntries(SmallBytes)
 
   enum Item: UInt8 { case state, record }
 }
@@ -60,6 +64,8 @@ package struct ActorRecordWriter {
   private let sink: ([UInt8]) throws -> Void
   private let codec = StateCodec<ActorRecord>.codable()
   private var part = Reply()
+  /// False while nodes of release 0.5.0 may have to read the backup.
+  package internal(set) var takesIndexes = true
 
   static func write(to sink: ([UInt8]) throws -> Void, _ body: (inout Self) throws -> Void) throws {
     try withoutActuallyEscaping(sink) { sink in

@@ -50,7 +50,8 @@ package struct AppBackup: Sendable {
   package let manifest: Manifest
 
   private static let magic = Array("cyclades app backup\n".utf8)
-  private static let format: UInt32 = 1
+  /// Format 2 adds indexes, and the digests of idempotency keys.
+  private static let format: UInt32 = 2
 
   /// Opens the backup at a path that an app has given.
   package init(path: String) throws(ReplicationError) {
@@ -97,10 +98,10 @@ package struct AppBackup: Sendable {
       bytes.rawSpan.littleEndianInteger(at: content.count, as: UInt64.self)
         == BackupDirectory.digest(content)
     else { throw corrupt }
-    guard found == format else {
+    guard (1...format).contains(found) else {
       throw ReplicationError(
         .incompatibleVersion,
-        "\(name) has backup format \(found), but this release reads format \(format). Upgrade "
+        "\(name) has backup format \(found), but this release reads up to \(format). Upgrade "
           + "Cyclades")
     }
     guard

@@ -15,8 +15,8 @@ package struct ArchivePosition: Codable, Sendable {
 /// Consecutive commands of a shard. Each is its 64-bit log time, a 32-bit size and its bytes.
 package struct ArchivedCommands: Codable, Sendable {
   /// The counts before the first and after the last.
-  let after: UInt64
-  private(set) var through: UInt64
+  package let after: UInt64
+  package private(set) var through: UInt64
   package private(set) var bytes: [UInt8]
 
   package init(after: UInt64, through: UInt64? = nil, bytes: [UInt8] = []) {

@@ -98,7 +98,12 @@ package final class BackupSource {
         session.stream = try PartStream(isSimulated: host.reactor.isSimulated, encoder)
       }
       guard let stream = session.stream else { return (.gone, []) }
-      return try stream.part(index).map { (.done, $0) } ?? (.pending, [])
+      do {
+        return try stream.part(index).map { (.done, $0) } ?? (.pending, [])
+      } catch let error as RunError where !error.isPermanent {
+        // The repair may replace the run, so the next capture is the one to read.
+        return ((machine as? any RunMachine)?.runs.awaitsRepair == true ? .pending : .gone, [])
+      }
     case .keep(let id): return (use(id) == nil ? .gone : .done, [])
     case .discard(let backup):
       sessions[shard]?.removeAll { $0.backup == backup }
@@ -156,8 +161,10 @@ package final class BackupSource {
       session.encoder = { try snapshot.forEachPart(byteCountTarget: PartStream.partBytes, $0) }
       return
     }
+    let takesIndexes = host.allRunCurrentRelease
     session.encoder = { [effects = machine.effects.stored, shardCount] sink in
       try ActorRecordWriter.write(to: sink) {
+        $0.takesIndexes = takesIndexes
         try actors.write(to: &$0, effects: effects, shardCount: shardCount)
       }
     }

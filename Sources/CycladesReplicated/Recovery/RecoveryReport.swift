@@ -13,6 +13,25 @@ public struct RecoveryReport: Sendable, Hashable, CustomStringConvertible {
     public let discardedEntries: Int
   }
 
+  /// What a shard of actors has lost with the damaged parts of its runs.
+  public struct Damage: Sendable, Hashable {
+    /// The index of the shard.
+    public let shard: Int
+    /// What those parts held, as in `the actors from "Cart/anna" up to "Cart/ben"`.
+    public let ranges: [String]
+    /// How many fewer actors the shard has. They begin anew.
+    public let lostCount: Int
+    /// The actors, as `Type/key`, that are known to be lost or may have gone back to an earlier state.
+    public let suspects: [String]
+
+    package init(shard: Int, ranges: [String], lostCount: Int, suspects: [String]) {
+      self.shard = shard
+      self.ranges = ranges
+      self.lostCount = lostCount
+      self.suspects = suspects
+    }
+  }
+
   /// The node whose folder was recovered.
   public let node: NodeID
   /// The nodes that were declared lost, in ascending order.
@@ -24,6 +43,8 @@ public struct RecoveryReport: Sendable, Hashable, CustomStringConvertible {
   public internal(set) var missingShards: [Int] = []
   /// The shards that begin again with the initial state.
   public internal(set) var resetShards: [Int] = []
+  /// The shards whose damaged runs were given up.
+  public internal(set) var damage: [Damage] = []
   /// The other survivors, which need the same call before any node starts.
   public internal(set) var otherSurvivors: [NodeID] = []
 
@@ -34,7 +55,7 @@ public struct RecoveryReport: Sendable, Hashable, CustomStringConvertible {
     }
     var sentences = [
       recovered.isEmpty
-        ? "No copy on node \(node) needed recovery."
+        ? "No log on node \(node) needed recovery."
         : "Node \(node) continues with its copy of \(list("shard", recovered.map(\.shard)))."
     ]
     // Also for a repeated call, because the first may have crashed before its report.
@@ -45,6 +66,14 @@ public struct RecoveryReport: Sendable, Hashable, CustomStringConvertible {
       sentences.append(
         "The log of shard \(shard.shard) is corrupt after slot \(shard.keptThrough), so "
           + "\(shard.discardedEntries) entries are lost.")
+    }
+    for loss in damage {
+      let named = loss.suspects.prefix(10).map(\.debugDescription).joined(separator: ", ")
+      sentences.append(
+        "Damage in shard \(loss.shard) has hit \(loss.ranges.joined(separator: "; ")). "
+          + "Actors that are gone: \(loss.lostCount)."
+          + (named.isEmpty
+            ? "" : " \(loss.suspects.count) may be lost or outdated, such as \(named)."))
     }
     if !resetShards.isEmpty {
       sentences.append("All data of \(list("shard", resetShards)) is lost.")

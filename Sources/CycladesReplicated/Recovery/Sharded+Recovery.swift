@@ -1,7 +1,7 @@
 import CycladesOperations
 public import CycladesPaxos
-import CycladesReplication
-import CycladesState
+package import CycladesReplication
+package import CycladesState
 public import CycladesStateMachine
 
 extension Sharded {
@@ -27,16 +27,21 @@ extension Sharded {
     _ initial: State, shards: Int? = nil, replicationFactor: Int? = nil,
     _ configuration: ReplicatedConfiguration, lost: Set<NodeID>, resetting: [Int] = []
   ) async throws(ReplicationError) -> RecoveryReport {
-    try await recover(initial, shards, replicationFactor, configuration, lost, resetting) {
-      _, _, _ in
-    }
+    try await recover(
+      initial, shards, replicationFactor, configuration, lost, resetting, amend: { _, _, _ in })
   }
+
+  /// Gives up what a shard's damaged runs held, if it has any.
+  package typealias DamageHandler =
+    @Sendable (TypedMachine<State>, _ shard: UInt32, inout QuorumLoss, _ time: UInt64) throws
+    -> RecoveryReport.Damage?
 
   /// - Parameter amend: Changes the state with which a shard continues, given the number of shards
   ///   and the time in milliseconds since 1970.
   package static func recover(
     _ initial: State, _ shards: Int?, _ replicationFactor: Int?,
     _ configuration: ReplicatedConfiguration, _ lost: Set<NodeID>, _ resetting: [Int],
+    discardDamage: DamageHandler? = nil,
     amend: @escaping @Sendable (inout State, Int, UInt64) -> Void
   ) async throws(ReplicationError) -> RecoveryReport {
     try initial.checkInitial()
@@ -65,6 +70,14 @@ extension Sharded {
     ) { recovery in
       try recovery.survey(settings)
       for shard in Set(resetting).sorted() { try recovery.reset(shard, makeMachine) }
+      for group in 0..<UInt32(settings.shards) {
+        guard let discardDamage,
+          let machine = recovery[group].machine(of: group) as? TypedMachine<State>,
+          case let time = recovery.time,
+          let damage = try discardDamage(machine, group, &recovery[group], time)
+        else { continue }
+        recovery.report.damage.append(damage)
+      }
       let earlierGaps = recovery.assessment.groups.map(\.last).reduce(0, max) / QuorumLoss.slotGap
       for group in recovery.assessment.groups(with: .goesOn) {
         let machine = recovery[group].machine(of: group)

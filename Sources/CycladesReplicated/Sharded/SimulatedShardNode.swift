@@ -75,6 +75,8 @@ package final class SimulatedShardNode<State: ReplicatedState> {
 
   package var access: any ShardAccess<State> { node }
 
+  package var ballastByteCount: Int { node.host.ballastByteCount }
+
   /// Takes the calls of tasks.
   package var calls: any CallSink {
     if queue == nil { queue = CallQueue(node.calls) }

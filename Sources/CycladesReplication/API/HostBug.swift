@@ -37,6 +37,10 @@ package enum HostBug: String, CaseIterable, Sendable {
   case deletesRunsEarly
   /// A merge applies the oldest delta of a row again.
   case appliesDeltaTwice
+  /// A damaged run keeps all later ones of its group from being merged, and writers wait for that.
+  case damageBlocksMerges
+  /// Large frames are sent without a window, and the heartbeats behind them count as missing.
+  case bulkIsSilence
 
   /// By the simulator that finds them.
   package static let ofStore = [

@@ -32,6 +32,7 @@ extension ReplicaHost {
       if configuration.plantedBug != .keepsSilentLinks {
         peerDirectory.checkLinks { stalls.isStalled($0, now: now) }
       }
+      discountCongestion()
       updateWatchdog()
       if configuration.share.index == 0 { logPeerAndClockProblems() }
     }

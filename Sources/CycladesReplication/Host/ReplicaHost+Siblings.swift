@@ -11,9 +11,22 @@ package protocol SiblingHosts: AnyObject {
   func introduce(_ hello: PeerHello)
   /// Takes this host's log size and the space its next snapshot needs; returns the node's totals.
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int)
+  /// The same for `RunUsage.reclaimableBytes`.
+  func total(reclaimableBytes: Int) -> Int
+  /// Calls `scrubRuns` on the others.
+  func scrubRuns()
+}
+
+extension SiblingHosts {
+  /// For hosts without runs.
+  package func total(reclaimableBytes: Int) -> Int { reclaimableBytes }
+  package func scrubRuns() {}
 }
 
 extension ReplicaHost {
+  /// Verifies all runs soon.
+  package func scrubRuns() { runs?.scrubber.hurry() }
+
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int) {
     siblings?.totals(snapshotBytes: snapshotBytes, logBytes: logBytes) ?? (snapshotBytes, logBytes)
   }

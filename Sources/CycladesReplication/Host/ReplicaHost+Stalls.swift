@@ -6,7 +6,7 @@ import Logging
 //
 // While a reactor is stalled, its `Watchdog` reports the time to the peers. They, and afterwards
 // the node itself, exclude it from election timeouts, the failure detector and request timeouts.
-// A huge frame that holds up the heartbeats to one peer counts as a stall for that pair of nodes.
+// Large frames that hold up the heartbeats between two nodes count as a stall for that pair.
 
 extension ReplicaHost {
   /// Whether a reactor of a node, which may be this one, is in a long command or has just finished
@@ -43,6 +43,21 @@ extension ReplicaHost {
       discountStall(of: peer, lasting: delay)
     }
     stalls.activity.peers.withLock { $0 = peers }
+  }
+
+  /// Excludes the time that frames spend on a slow link. Each end sees that by itself.
+  func discountCongestion() {
+    guard configuration.plantedBug != .bulkIsSilence else { return }
+    for peer in peerDirectory.ids {
+      let delay = peerDirectory.sampleCongestion(
+        of: peer, interval: configuration.timing.heartbeat, now: now)
+      if delay > 0 { discountStall(of: peer, lasting: delay) }
+    }
+  }
+
+  /// How many bytes of large frames should be on their way to a peer; see `LinkCongestion`.
+  package func sendWindow(to peer: NodeID) -> Int {
+    peerDirectory.link(to: peer)?.congestion.window ?? LinkCongestion.windows.upperBound
   }
 
   /// Handles the part of a peer's heartbeat that concerns stalls.

@@ -76,6 +76,8 @@ final class Snapshots: SnapshotWriterOwner {
   private(set) var space: DiskSpace
   private(set) var pressure = DiskPressure.normal
   private var measuredAt: UInt64 = 0
+  /// What the log had written by then.
+  private var measuredLogBytes: UInt64 = 0
   /// Measures the disk; tests replace it.
   var measureDisk: () -> (free: Int, total: Int)?
   /// Segments up to this one are damaged, and are dropped however small the log is.
@@ -241,24 +243,39 @@ final class Snapshots: SnapshotWriterOwner {
     return writer?.id.group == UInt32(group) ? max(0, all - writer!.byteCount) : all
   }
 
-  /// Measures the disk once a second, or on every tick while space is short.
+  /// The room for the runs that the write buffers will become. Until then, the log or a snapshot has their rows.
+  private var unsealedBytes: Int {
+    host.held.reduce(0) { $0 + (host.replica($1)?.runMachine?.unsealedByteCount ?? 0) }
+  }
+
+  /// Measures the disk once a second, sooner under fast writes, and on every tick while space is short.
   private func updateDiskSpace(_ now: UInt64) {
     guard let ballast = host.folder.ballast,
-      now >= measuredAt + Self.measureInterval || space.isShort || ballast.isInUse
-        || host.log.isOutOfSpace
+      now >= measuredAt + Self.measureInterval || measuredAt == 0 || space.isShort
+        || ballast.isInUse
+        || host.log.isOutOfSpace || host.runs?.isShortOfSpace == true
+        || host.log.counters.bytes - measuredLogBytes > space.free / 16
     else { return }
+    measureSpace(now)
+  }
+
+  func measureSpace(_ now: UInt64) {
+    guard let ballast = host.folder.ballast else { return }
     measuredAt = now
+    measuredLogBytes = host.log.counters.bytes
     if space.isShort { host.log.dropSpares() }
     guard let disk = measureDisk() else { return }
     (space.free, space.total) = disk
     // The node's other reactors may write their snapshots at the same time.
     (space.snapshotBytes, space.logBytes) = host.totals(
-      snapshotBytes: (host.held.map(bytesToWrite).max() ?? 0) + (host.runs?.mergeBytesMax ?? 0),
+      snapshotBytes: (host.held.map(bytesToWrite).max() ?? 0) + (host.runs?.measure() ?? 0)
+        + unsealedBytes,
       logBytes: host.log.byteCount)
     ballast.isDiskShort = space.isShort
     let before = pressure
     let isExhausted = host.log.isOutOfSpace || space.free < ballast.capacity / 3
     pressure = isExhausted ? .exhausted : space.isFull ? .full : .normal
+    host.runs?.noteSpace(space, isExhausted: isExhausted, now: now)
     if isExhausted, before != .exhausted {
       host.logger.error(
         "the disk is full; writes resume when space is freed",
@@ -336,7 +353,8 @@ final class Snapshots: SnapshotWriterOwner {
     let id = SnapshotID(
       group: UInt32(group), slot: replica.core.applied, number: max(1, host.reactor.random()))
     let byteCount = bytesToWrite(group)
-    guard space.fits(byteCount) else {
+    // A log that waits for space takes none meanwhile.
+    guard space.fits(byteCount) || host.log.isOutOfSpace && space.free >= byteCount else {
       let error = "it needs about \(byteCount) bytes, but the disk has only \(space.free) free"
       return notWritten(id, ReplicationError(.ioFailed, error))
     }
@@ -372,6 +390,7 @@ final class Snapshots: SnapshotWriterOwner {
     } else if held?.slot == snapshot.slot {
       // The new file has replaced the old one, which had the same name.
       stored[group] = snapshot
+      unconfirmedRuns[group] = nil
     } else {
       store(snapshot)
     }
@@ -386,7 +405,7 @@ final class Snapshots: SnapshotWriterOwner {
     writer = nil
     lastError = error
     counters.failed += 1
-    let shortest = space.isFull ? Self.urgentRetryInterval : Self.retryInterval
+    let shortest = space.isShort ? Self.urgentRetryInterval : Self.retryInterval
     writeBackoff = min(max(2 * writeBackoff, shortest), Self.retryInterval)
     writeAgainAt = host.reactor.now.nanoseconds + writeBackoff
     host.logger.error(

@@ -9,7 +9,7 @@ import Glibc
 final class Ballast {
   /// Its size when it is full; 0 if the file system cannot preallocate.
   private(set) var capacity = 0
-  private var byteCount = 0
+  private(set) var byteCount = 0
   /// Whether snapshots, too, should allocate before they write.
   var isDiskShort = false
 

@@ -69,7 +69,7 @@ package enum Files {
   }
 
   /// The size of a file that may be gone; 0 then.
-  static func size(of path: String) throws(ReplicationError) -> Int {
+  package static func size(of path: String) throws(ReplicationError) -> Int {
     Int(try ifPresent(status(of: path))?.st_size ?? 0)
   }
 

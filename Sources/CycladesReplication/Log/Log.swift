@@ -606,7 +606,7 @@ extension Log {
 
   private func zeroAhead(_ segment: LogSegment) {
     if zeroing || failed || isStopping || preparedThrough >= segmentBytes { return }
-    if preparedThrough - head >= Log.zeroChunk / 2 { return }
+    if preparedThrough - head >= Log.zeroChunk / 2 || folder.ballast?.isDiskShort == true { return }
     // The rest of the current page is zero already and is skipped. The page cache would write it
     // back whole, which could undo a direct write.
     let start = LogEncoding.align(preparedThrough, Int(getpagesize()))

@@ -41,6 +41,8 @@ struct Scrubber {
   mutating func tick(_ now: UInt64, _ log: Log, cluster: UInt64) throws(ReplicationError)
     -> Findings?
   {
+    // A dropped segment keeps its blocks while it is mapped.
+    if file != nil, number < log.segments.first?.number ?? .max { file = nil }
     guard now >= nextStepAt, log.segments.count > 1 else { return nil }
     nextStepAt = now + Scrubber.stepInterval
     if file == nil, number == 0 {

@@ -155,6 +155,19 @@ final class PeerDirectory {
     }
   }
 
+  /// For how much longer the frames to or from a peer have waited on a slow link, in nanoseconds. Call it
+  /// at every heartbeat.
+  func sampleCongestion(of peer: NodeID, interval: UInt64, now: UInt64) -> UInt64 {
+    var delay = links[peer]?.sampleCongestion() ?? 0
+    if !heartbeats.isSlow(peer) {
+      let inbound = listener.sampleDelay(of: peer, interval: interval, now: now)
+      presence.discount(inbound, of: peer, now: now)
+      delay = max(delay, inbound)
+    }
+    if delay > 0 { links[peer]?.congestedAt = host.reactor.now }
+    return delay
+  }
+
   func noteTransfer(from peer: NodeID, now: UInt64) { transfers.noteFrame(from: peer, now: now) }
 
   func noteAnswer(from peer: NodeID, askedAt: UInt64) {
@@ -254,6 +267,7 @@ final class PeerDirectory {
       _ = presence.hear(peer, now: now + 2 * heartbeats.slowInterval)
     }
     guard heartbeat.flags & Frames.fromWatchdog == 0 else { return }
+    listener.noteHeartbeat(from: peer, now: now)
     reportedFaults.note(
       DiskFault(heartbeatFlags: heartbeat.flags), of: peer, reactor: heartbeat.extra,
       among: heartbeat.count)

@@ -50,6 +50,9 @@ final class PeerLink: Endpoint {
   private var gossipBytes = 0
   /// The send queue at the last `sampleDelay`, and the start of the delay that is not counted yet.
   private var backlog = (byteCount: 0, since: UInt64(0))
+  private(set) var congestion = LinkCongestion()
+  /// When frames last waited behind large ones, in either direction. So do pings and their answers.
+  var congestedAt: Instant?
   /// Whether the delay timer runs. Frames delayed after an early flush share the same timer.
   private var isTimed = false
   /// Whether a working connection is being closed for a direct one. Its lanes follow when they are idle.
@@ -132,6 +135,19 @@ final class PeerLink: Endpoint {
     return 0
   }
 
+  /// For how much longer frames have queued in the kernel and the network, in nanoseconds. Call it at
+  /// every heartbeat.
+  func sampleCongestion() -> UInt64 {
+    guard let output, let connection, let pings else { return 0 }
+    let delay = congestion.sample(
+      pingedAt: pings.isPending ? pings.sentAt : nil, at: host.reactor.now
+    ) {
+      [host] in host.reactor.isTransferring(connection, within: host.silenceMax / 2)
+    }
+    if !pings.isPending, congestion.needsPing(sentByteCount: output.sentByteCount) { ping() }
+    return (Instant(nanoseconds: 0) + delay).nanoseconds
+  }
+
   /// Sends an entry's frame with the next urgent message, or after a short delay.
   func sendSoon(entry frame: ByteSlice) {
     guard let output else { return }
@@ -189,6 +205,7 @@ final class PeerLink: Endpoint {
         return
       }
       guard let sentAt = pings?.sentAt, pings?.accept(header) == true else { return }
+      congestion.notePong(after: host.reactor.now - sentAt)
       output.noteClock(header.chain, at: host.reactor.clock)
       return directory.clock.hear(header.time, from: peer, since: sentAt, at: host.reactor.clock)
     }
@@ -215,6 +232,7 @@ final class PeerLink: Endpoint {
       failedHandshakes = 0
       lastRefusal = nil
       output = PeerOutput(connection, host: host)
+      congestion = LinkCongestion()
       isPresumedAlive = true
       readyAt = host.reactor.now
       refusals = LogRateLimiter()
@@ -344,6 +362,7 @@ extension PeerLink {
     guard let connection, let pings, !evidence.isStalled, !evidence.isTransferring else {
       return false
     }
+    if let congestedAt, host.reactor.now - congestedAt < host.silenceMax * 2 { return false }
     return pings.isOverdue(on: connection, host)
   }
 

@@ -15,6 +15,7 @@ final class PeerListener: Endpoint, FrameViewer {
   private var outdated: Set<ConnectionID> = []
   /// The connections that are lanes for transfers.
   private var transferLanes: [ConnectionID: NodeID] = [:]
+  private var progress: [NodeID: InboundProgress] = [:]
   /// The last connections. Each holds an input block, so one that has sent no hello by the time it
   /// leaves here is closed.
   private var recent: Deque<ConnectionID> = []
@@ -59,8 +60,25 @@ final class PeerListener: Endpoint, FrameViewer {
     transferLanes.reduce(0) { $0 + ($1.value == peer ? host.reactor.bufferedBytes($1.key) : 0) }
   }
 
+  func noteHeartbeat(from peer: NodeID, now: UInt64) {
+    progress[peer, default: InboundProgress()].heardAt = now
+  }
+
+  /// For how much longer a peer's heartbeats have waited behind frames that are arriving, in nanoseconds.
+  ///
+  /// - Parameter interval: That of its heartbeats.
+  func sampleDelay(of peer: NodeID, interval: UInt64, now: UInt64) -> UInt64 {
+    guard let heardAt = progress[peer]?.heardAt, now > heardAt + 2 * interval else { return 0 }
+    let partialBytes = peers.reduce(0) {
+      $1.value?.node == peer && transferLanes[$1.key] == nil
+        ? $0 + host.reactor.bufferedBytes($1.key) : $0
+    }
+    return progress[peer]!.sample(partialBytes: partialBytes, now: now)
+  }
+
   /// Closes the inbound connections of peers without reading what is left.
   func drop(_ nodes: Set<NodeID>) {
+    for node in nodes { progress[node] = nil }
     for connection in connections {
       guard let node = peers[connection]??.node, nodes.contains(node) else { continue }
       host.reactor.close(connection, flush: false)
@@ -90,6 +108,9 @@ final class PeerListener: Endpoint, FrameViewer {
     guard directory.isCurrent(peer) else { return dropSoon(connection) }
     if frame.byteCount == WireHeader.byteCount, handlesControl(frame, connection, peer.node) {
       return
+    }
+    if frame.byteCount >= InboundProgress.frameBytesMin, transferLanes[connection] == nil {
+      progress[peer.node]?.byteCount += frame.byteCount
     }
     var retained: Bytes?
     let isValid = host.received(frame, from: peer.node) {

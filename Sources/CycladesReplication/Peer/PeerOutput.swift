@@ -12,6 +12,7 @@ final class PeerOutput: BufferedSender {
     var delayed: [ByteSlice] = []
     var delayedBytes = 0
     var clockOffset: Int64?
+    var sentByteCount = 0
   }
 
   private let connection: ConnectionID
@@ -44,12 +45,15 @@ final class PeerOutput: BufferedSender {
     return UInt64(max(1, Int64(time / 1_000_000) &+ offset))
   }
 
+  /// About all that was sent.
+  var sentByteCount: Int { state.value.sentByteCount }
+
   var hasDelayed: Bool { state.value.delayedBytes > 0 }
 
   /// Sends sealed frames without copying them.
   func send(_ frame: ByteSlice) {
     sendDelayed()
-    if prepareFrame() { reactor.send(connection, frame.base, frame.range) }
+    if prepareFrame(of: frame.byteCount) { reactor.send(connection, frame.base, frame.range) }
   }
 
   /// Sends a header and a copy of its body.
@@ -58,7 +62,7 @@ final class PeerOutput: BufferedSender {
     if BundleWriter.admits(header) {
       state.value.bundle.append(header, body)
       noteRecord()
-    } else if prepareFrame() {
+    } else if prepareFrame(of: body.byteCount) {
       reactor.send(connection, &header, body)
     }
   }
@@ -104,7 +108,7 @@ final class PeerOutput: BufferedSender {
     if frame.byteCount <= BundleWriter.frameBytesMax {
       state.value.bundle.append(entry: frame.span)
       noteRecord()
-    } else if prepareFrame() {
+    } else if prepareFrame(of: frame.byteCount) {
       reactor.send(connection, frame.base, frame.range)
     }
   }
@@ -115,8 +119,9 @@ final class PeerOutput: BufferedSender {
   }
 
   /// Ends the bundle, which a frame must not overtake; false if the send queue is full.
-  private func prepareFrame() -> Bool {
+  private func prepareFrame(of byteCount: Int) -> Bool {
     endBundle()
+    state.value.sentByteCount += byteCount
     return hasRoom
   }
 
@@ -124,7 +129,10 @@ final class PeerOutput: BufferedSender {
 
   private func endBundle() {
     if state.value.bundle.isEmpty { return }
+    var byteCount = 0
+    defer { state.value.sentByteCount += byteCount }
     state.value.bundle.drain { records in
+      byteCount = records.byteCount
       var header = WireHeader(
         kind: .bundle, cluster: cluster, group: 0, sender: node, bodyByteCount: records.byteCount)
       if hasRoom { reactor.send(connection, &header, records) }

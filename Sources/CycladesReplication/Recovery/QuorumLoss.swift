@@ -348,6 +348,28 @@ extension QuorumLoss {
     reports[index].fate = .goesOn
   }
 
+  /// Reads the runs of a group that has no other replica; `nil` if they are intact. Call
+  /// `discardDamage` with it.
+  package func salvage(_ group: UInt32) throws -> RunSalvage? {
+    guard [.goesOn, .isAlone].contains(reports[Int(group)].fate) else { return nil }
+    return try (machine(of: group) as? any RunMachine).flatMap { try RunSalvage($0.runs) }
+  }
+
+  /// Has a group continue with what is readable of its runs. The old files stay until the next start.
+  package mutating func discardDamage(
+    of group: UInt32, _ salvage: RunSalvage, keeping isKept: RunSalvage.Filter
+  ) throws {
+    let machine = machine(of: group) as! any RunMachine
+    let id = SnapshotID(run: salvage.info, of: Int(group))
+    var (salvage, run) = (salvage, Run?.none)
+    try folder.writeSnapshot(id, nil) {
+      run = try salvage.merge(fold: machine.fold, keeping: isKept, $0)
+    }
+    run!.attach(to: folder.path(of: id))
+    machine.runs = RunSet([run!])
+    reports[Int(group)].fate = .goesOn
+  }
+
   /// Begins the new histories beyond all slots and ballots of the old ones. So fencing tokens keep
   /// rising, and a replica that is left elsewhere can only catch up by a snapshot.
   private static func skipAhead(_ folders: inout [QuorumLoss]) throws(ReplicationError) {

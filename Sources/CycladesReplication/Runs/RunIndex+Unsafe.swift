@@ -39,5 +39,16 @@ final class RunIndex: Sendable {
     return Int(unsafe cyc_run_block_offset(bytes, UInt64(block)))
   }
 
+  /// No key of the block precedes it, and all keys of earlier blocks do.
+  func separator(of block: Int) -> [UInt8] {
+    let (bytes, layout) = (bytes, layout)
+    let bounds = [block, block + 1].map {
+      let place = Int(layout.separator_offsets) + 4 * $0
+      return Int(layout.separators)
+        + Int(bytes.rawSpan.littleEndianInteger(at: place, as: UInt32.self)!)
+    }
+    return Array(bytes[bounds[0]..<bounds[1]])
+  }
+
   func range(of block: Int) -> Range<Int> { offset(of: block)..<offset(of: block + 1) }
 }

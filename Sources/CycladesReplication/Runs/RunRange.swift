@@ -33,6 +33,25 @@ package struct KeyRange: Sendable, Codable {
   }
 }
 
+/// A range in which a search has found only deleted keys.
+package struct DeadRange: Sendable {
+  package var lower: [UInt8]
+  /// Is not in the range.
+  package var upper: [UInt8]
+  /// The lowest and the highest of those keys, and their number.
+  package var first: [UInt8]
+  package var last: [UInt8]
+  package var count: Int
+
+  package init(lower: [UInt8], upper: [UInt8], first: [UInt8], last: [UInt8], count: Int) {
+    self.lower = lower
+    self.upper = upper
+    self.first = first
+    self.last = last
+    self.count = count
+  }
+}
+
 /// The search for the first keys of a range, in runs and in the rows that are newer than they.
 package struct RunRange: RunSearch {
   package typealias Row = (key: [UInt8], isDeleted: Bool)
@@ -52,6 +71,10 @@ package struct RunRange: RunSearch {
   package var rest: KeyRange? { isFinished ? nil : range }
   /// The blocks that were read from files.
   package private(set) var readCount = 0
+  /// The long ones, and those at either end of what was searched.
+  package var deadRanges: [DeadRange] { closedRanges + (openRange.map { [$0] } ?? []) }
+  private var closedRanges: [DeadRange] = []
+  private var openRange: DeadRange?
   private var range: KeyRange
   private var isFinished = false
   /// The newest first.
@@ -63,6 +86,8 @@ package struct RunRange: RunSearch {
 
   /// Ends a search that finds only tombstones, so that it does not hold up a reactor.
   private static let stepsMax = 4096
+  /// Fewer deleted keys are stepped over faster than another search begins.
+  package static let deadCountMin = 32
 
   /// - Parameters:
   ///   - newer: In the order of the scan.
@@ -86,16 +111,40 @@ package struct RunRange: RunSearch {
       }
       guard let first else {
         isFinished = true
+        extendOpenRange(to: range.isDescending ? range.lower : range.upper)
         break
       }
       for index in inputs.indices where inputs[index].rows.last?.key == first.key {
         inputs[index].rows.removeLast()
       }
-      if !first.isDeleted { keys.append(first.key) }
-      range.skip(through: first.key)
+      if first.isDeleted { noteDeleted(first.key) } else { noteLive(first.key) }
       stepCount += 1
     }
     return nil
+  }
+
+  private mutating func noteLive(_ key: [UInt8]) {
+    if let count = openRange?.count {
+      extendOpenRange(to: range.isDescending ? key + [0] : key)
+      if count >= Self.deadCountMin || keys.isEmpty { closedRanges.append(openRange!) }
+      openRange = nil
+    }
+    keys.append(key)
+    range.skip(through: key)
+  }
+
+  private mutating func noteDeleted(_ key: [UInt8]) {
+    if openRange == nil {
+      openRange = DeadRange(lower: range.lower, upper: range.upper, first: key, last: key, count: 0)
+    }
+    openRange?.count += 1
+    if range.isDescending { openRange?.first = key } else { openRange?.last = key }
+    range.skip(through: key)
+    extendOpenRange(to: range.isDescending ? range.upper : range.lower)
+  }
+
+  private mutating func extendOpenRange(to end: [UInt8]) {
+    if range.isDescending { openRange?.lower = end } else { openRange?.upper = end }
   }
 
   private mutating func refill(_ input: Int) throws(RunError) -> BlockRead? {

@@ -83,6 +83,23 @@ enum RunBlock {
     }
   }
 
+  typealias CopiedRow = (key: [UInt8], kind: RowKind, value: [UInt8])
+
+  /// `nil` if the block is damaged.
+  static func rows(in block: RawSpan, at offset: Int, of info: RunInfo) -> [CopiedRow]? {
+    unsafe block.withUnsafeBytes { block in
+      let start = unsafe block.baseAddress?.assumingMemoryBound(to: UInt8.self)
+      let size = unsafe cyc_run_block_open(start, block.count, UInt64(offset), info.salt)
+      var (rows, position) = ([CopiedRow](), 0)
+      var row = unsafe cyc_run_row()
+      while unsafe cyc_run_row_next(start, size, &position, &row) {
+        let kind = unsafe row.rowKind
+        unsafe row.withSpans { rows.append(([UInt8](copying: $0), kind, [UInt8](copying: $1))) }
+      }
+      return size > 0 ? rows : nil
+    }
+  }
+
   /// Passes the row of a key, if the block has one; false if the block is damaged.
   static func find(
     _ key: [UInt8], in block: RawSpan, at offset: Int, of info: RunInfo,

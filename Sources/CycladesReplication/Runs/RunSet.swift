@@ -9,6 +9,15 @@ package typealias RunFold = @Sendable (_ base: RawSpan, _ deltas: RawSpan) -> [U
 package protocol RunMachine: AnyObject {
   var runs: RunSet { get set }
   var fold: RunFold { get }
+  /// About the size of its rows, sealed or not, without those that are replaced or deleted.
+  var liveByteCount: Int { get }
+  /// About the size of the rows that are in no run yet.
+  var unsealedByteCount: Int { get }
+}
+
+extension RunMachine {
+  /// About the size of a run with all of those.
+  package var compactedByteCount: Int { liveByteCount + liveByteCount / 8 }
 }
 
 /// The sealed rows of a replica: an ordered map of bytes, as a log-structured merge tree.
@@ -21,6 +30,8 @@ package struct RunSet: Sendable {
 
   /// How many runs of about the same size are merged.
   private static let fanIn = 4
+  /// A merge around a lost run is one that no other replica makes, so it waits for this many runs.
+  private static let unmergedCountMax = 16
 
   package init() {}
   init(_ runs: [Run]) { all = runs }
@@ -30,6 +41,10 @@ package struct RunSet: Sendable {
   package var chain: UInt64 { all.last?.info.chain ?? 0 }
   package var count: Int { all.count }
   package var byteCount: Int { all.reduce(0) { $0 + $1.info.byteCount } }
+  package var oldestByteCount: Int { all.first?.info.byteCount ?? 0 }
+  /// Whether a compaction was asked for, and has not ended.
+  package var awaitsCompaction: Bool { all.dropFirst().contains(where: \.info.compacts) }
+  package var awaitsRepair: Bool { all.contains { $0.health == .damaged } }
   package var damagedCount: Int { all.count { $0.health != .intact } }
 
   /// Of the indexes and filters, which stay in memory.
@@ -80,6 +95,16 @@ package struct RunSet: Sendable {
       }
     }
     return nil
+  }
+
+  /// Like `nextMerge`, but without damaged runs. Those between two lost ones are merged on their own.
+  func nextIntactMerge(avoidsLostRuns: Bool = true) -> [Run]? {
+    func isIntact(_ runs: [Run]) -> Bool { runs.allSatisfy { $0.health == .intact } }
+    guard let next = nextMerge() else { return nil }
+    if isIntact(next) { return next }
+    guard avoidsLostRuns, all.count > Self.unmergedCountMax else { return nil }
+    return all.split { $0.health == .lost }.compactMap { RunSet(Array($0)).nextMerge() }
+      .first(where: isIntact)
   }
 
   /// The durable runs that hold the same seals as another.

@@ -12,7 +12,8 @@ struct DiskSpace {
   /// Free and total bytes of the disk, with the `Ballast` as free; unlimited until the first measurement.
   var free = Int.max
   var total = Int.max
-  /// The space that the next snapshot and the largest merge of runs still need, summed over the node's reactors.
+  /// The space that the next snapshot, the flushes and the largest merge of runs still need, summed over the
+  /// node's reactors.
   var snapshotBytes = 0
   /// The size of their logs.
   var logBytes = 0
@@ -21,7 +22,7 @@ struct DiskSpace {
   private static let segmentsKept = 8
 
   /// On a small disk, an eighth of it.
-  private var reserve: Int { min(Self.segmentsKept * segmentBytes, total / 8) }
+  var reserve: Int { min(Self.segmentsKept * segmentBytes, total / 8) }
 
   /// Whether only commands that free space should be accepted.
   var isFull: Bool { free - snapshotBytes < reserve }

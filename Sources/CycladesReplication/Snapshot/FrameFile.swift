@@ -112,11 +112,14 @@ final class FrameFile: FileCompletion {
     let batch = Array(waiting.prefix(FrameFile.framesPerWrite))
     waiting.removeFirst(batch.count)
     inFlightBytes = batch.reduce(0) { $0 + $1.byteCount }
-    if let ballast = folder.ballast, ballast.isDiskShort {
-      // If this fails, so does the write.
-      _ = ballast.allocate(written..<written + inFlightBytes, of: descriptor, isForCompaction: true)
-    }
     isBusy = true
+    if let ballast = folder.ballast, ballast.isDiskShort,
+      !ballast.allocate(written..<written + inFlightBytes, of: descriptor, isForCompaction: true)
+    {
+      // The owner may be in the middle of an append.
+      reactor.schedule(after: .zero) { [self] in completed(Token.write, result: -Int(ENOSPC)) }
+      return
+    }
     reactor.write(
       batch, to: descriptor, at: Int64(written), durable: false, completion: self,
       token: Token.write)

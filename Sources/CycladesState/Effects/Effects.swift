@@ -17,6 +17,11 @@ package struct KeptReply: Sendable, DeadlineValue {
   package let sequence: UInt64
   package let reply: SmallBytes
 
+  package init(sequence: UInt64, reply: SmallBytes) {
+    self.sequence = sequence
+    self.reply = reply
+  }
+
   var byteCount: Int { reply.count }
 }
 

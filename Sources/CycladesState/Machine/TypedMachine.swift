@@ -309,10 +309,10 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   }
 
   /// Changes the state outside the log, for the first snapshot of a new history.
-  package func amend(_ change: (inout State) -> Void) {
+  package func amend(_ change: (inout State) throws -> Void) rethrows {
     effects.beginRecording()
     defer { effects.endRecording() }
-    change(&state)
+    try change(&state)
   }
 
   // MARK: Snapshots

@@ -13,6 +13,10 @@ extension Replicated {
   public var throwingStates: some AsyncSequence<State, ReplicationError> & Sendable {
     States(replicated: self)
   }
+
+  /// It ended without an error when its replica failed.
+  @available(*, unavailable, message: "write `for try await state in replica.throwingStates`")
+  public var states: AsyncStream<State> { fatalError() }
 }
 
 /// Pulls each state from the replica, so that there is no cost while no subscriber waits.

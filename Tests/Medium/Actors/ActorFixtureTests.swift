@@ -12,6 +12,9 @@ import Testing
   private static let releases = ["06f5d56c", "35782ebf", "aa508085"]
   private static let clusters = ["stopped-actors", "killed-actors"]
 
+  /// Where `openTwice` has unpacked the fixture.
+  @TaskLocal private static var folder: String?
+
   enum Source: CaseIterable { case folders, backup, archive }
 
   @Test(arguments: releases, clusters)
@@ -83,6 +86,21 @@ import Testing
     }
   }
 
+  @Test(arguments: releases.dropFirst(2))
+  func anArchiveExpires(release: String) async throws {
+    try await openTwice("members", of: release, FixtureMember.options) { cluster, _ in
+      let archive = Self.folder! + "/members/archive"
+      let old = try await ActorCluster.checkArchive(archive)[0]
+      let archiver = Task { try await cluster.archive(to: archive, keeping: .seconds(1)) }
+      try await waitUntil {
+        (try? await ActorCluster.checkArchive(archive))?.first?.lowerBound ?? old.lowerBound
+          > old.upperBound
+      }
+      archiver.cancel()
+      try await archiver.value
+    }
+  }
+
   private func lines(of key: String, in cluster: ActorCluster, atLeast count: Int) async throws
     -> [String]
   {
@@ -132,7 +150,7 @@ import Testing
             actors: [FixtureDiary.self, FixtureCart.self, FixtureRoom.self, FixtureMember.self],
             options: options, restoringFrom: backup))
       }
-      try await body(nodes[round], round)
+      try await Self.$folder.withValue(folder) { try await body(nodes[round], round) }
       for node in nodes { await node.stop() }
     }
   }

@@ -63,14 +63,21 @@ import Testing
       try archive + "/" + files.contentsOfDirectory(atPath: archive).filter {
         $0.hasPrefix("chain")
       }.max()!
+    let newest = try files.contentsOfDirectory(atPath: chain).filter { $0.hasPrefix("log") }.max()
     for name in try files.contentsOfDirectory(atPath: chain) where name != "complete" {
       let file = URL(filePath: "\(chain)/\(name)")
       let whole = try Data(contentsOf: file)
       var damaged = whole
       damaged[whole.count / 2] ^= 1
       try damaged.write(to: file)
-      #expect(await message { _ = try await backUp(at: nil) }.contains("\(name) is corrupt"))
-      #expect(await message { _ = try await ActorCluster.checkArchive(archive) }.contains(name))
+      let verdict = await message { _ = try await ActorCluster.checkArchive(archive) }
+      #expect(verdict.contains(name))
+      if name == newest {
+        #expect(verdict.contains("can still be restored"))
+        #expect(try await Savings(in: backUp(at: nil)).total >= 20 * 111)
+      } else {
+        #expect(await message { _ = try await backUp(at: nil) }.contains("\(name) is corrupt"))
+      }
       try whole.write(to: file)
     }
     let segment = try files.contentsOfDirectory(atPath: chain).sorted().first {
@@ -82,6 +89,35 @@ import Testing
     #expect(
       await message { _ = try await ActorCluster.checkArchive(archive) }.contains("base is missing")
     )
+  }
+
+  @Test func aRestartedArchiverContinuesItsChainThroughABurst() async throws {
+    let nodes = try LoopbackNodes()
+    nodes.options.shards = 32
+    nodes.options.memoryBytesMax = 16 << 20
+    let node = try await nodes.start(1, founders: 1, [Sheet.self])
+    let (archive, text) = (nodes.folder + "/archive", String(repeating: "x", count: 900_000))
+    for round in 0..<3 {
+      let (archiver, start) = (Task { try await node.archive(to: archive) }, Date())
+      try await waitUntil {
+        (try? await ActorCluster.checkArchive(archive))?.last?.upperBound ?? start > start
+      }
+      archiver.cancel()
+      try await archiver.value
+      for version in 0..<10 where round < 2 {
+        try await node.actor(Sheet.self, "a").save(text, version: 10 * round + version)
+      }
+    }
+    await node.stop()
+    #expect(
+      try FileManager.default.contentsOfDirectory(atPath: archive).count { $0.hasPrefix("chain") }
+        == 1)
+    let copy = try LoopbackNodes()
+    try await ActorCluster.makeBackup(from: archive, at: nil, to: nodes.folder + "/backup")
+    let restored = try await copy.start(
+      1, founders: 1, [Sheet.self], restoringFrom: nodes.folder + "/backup")
+    #expect(try await restored.actor(Sheet.self, "a").version() == 19)
+    await restored.stop()
   }
 
   @Test(arguments: [2, 3]) func aClusterThatReplacesAnotherEndsItsArchive(shards: Int) async throws

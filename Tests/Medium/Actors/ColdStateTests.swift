@@ -240,11 +240,13 @@ extension ActorCluster {
     var status = RunStatus()
     status.unwrittenBytes = 3 << 20
     status.isProgressing = true
-    #expect(budget.tick(status, reactor: 0, at: .init(nanoseconds: 1)).count == 1)
+    #expect(
+      budget.tick(status, reactor: 0, of: 1, nodeCount: { 3 }, at: .init(nanoseconds: 1)).count == 1
+    )
     #expect(budget.isDiskSlow && !budget.isDiskFull)
     status.isProgressing = false
     budget.alarms.note(.fullDisk, of: 2, isRaised: true, at: .init(nanoseconds: 2))
-    _ = budget.tick(status, reactor: 0, at: .init(nanoseconds: 3))
+    _ = budget.tick(status, reactor: 0, of: 1, nodeCount: { 3 }, at: .init(nanoseconds: 3))
     #expect(!budget.isDiskSlow && budget.isDiskFull)
   }
 }

@@ -312,6 +312,13 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   if bug == .dropsReplacedIndex || bug == .rolloutSetsAside {
     return try MemberSimulation.simulateReplacement(seed: seed, bug: bug)
   }
+  if bug == .rewritesFillDisk {
+    return try PressureSimulation.simulateFullDisks(seed: seed, bug: bug)
+  }
+  if bug == .bulkIsSilence { return try PressureSimulation.simulateSlowLinks(seed: seed, bug: bug) }
+  if bug == .damageBlocksMerges {
+    return try PressureSimulation.simulateLostRun(seed: seed, bug: bug)
+  }
   if bug == .lateClaim { return try DrainSimulation.simulate(seed: seed, bug: bug) }
   if bug == .lostWakeUp { return try WatchSimulation.simulate(seed: seed, bug: bug) }
   if bug == .twoOwners || bug == .staleIndexRow {
@@ -429,6 +436,27 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
     }
   }
 
+  @Test("on full disks reads and deletions go on, and growth is refused until data is deleted")
+  func fullDisks() {
+    for seed in Self.seeds {
+      do { try PressureSimulation.simulateFullDisks(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
+  @Test("large calls finish at the speed of slow links, and cause no election")
+  func slowLinks() {
+    for seed in Self.seeds {
+      do { try PressureSimulation.simulateSlowLinks(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
+  @Test("a run that no replica has holds up neither writes nor merges")
+  func lostRuns() {
+    for seed in Self.seeds {
+      do { try PressureSimulation.simulateLostRun(seed: seed) } catch { Issue.record(error) }
+    }
+  }
+
   @Test func withoutADrainMethodsRepeat() {
     let error = #expect(throws: ActorSimulation.Failure.self) {
       try DrainSimulation.simulate(seed: 1, drainTimeout: .zero)
@@ -454,6 +482,7 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
     }.first { _ in true }
     let signs: [ActorBug: String] = [
       .restartIsRefused: "refuses to start", .runDeletedEarly: "has lost a run",
+      .staleIndexRow: "another value than it has stored",
     ]
     #expect("\(found as Any)".contains(signs[bug] ?? "Violation"))
     print("\(bug): \(found as Any)")

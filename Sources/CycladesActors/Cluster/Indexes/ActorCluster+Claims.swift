@@ -31,6 +31,12 @@ extension ActorCluster {
       throw ActorError(bad.code, actor, .notDone, bad.reason)
     }
     try await claim(entry, in: turn, namesOwner: false)
+    // While this index is incomplete, only the one that it replaces knows all owners.
+    if let old = index.replaced as? ActorIndex<Actor, Value>, old.id.isUnique,
+      type.indexes.contains(where: { $0.id == old.id })
+    {
+      try await claim(value, in: old, for: actor)
+    }
   }
 
   /// - Parameter namesOwner: False for a caller, who may show the error to a stranger.

@@ -4,8 +4,8 @@ import CycladesState
 import CycladesTransport
 
 extension ActorCluster {
-  /// Checks that a release reads every type, state and timer of a backup, and can fill its indexes, for
-  /// example in an app's CI. It starts no node, and runs no method.
+  /// Checks that a release reads every type, state and timer of a backup, and keeps or can fill its
+  /// indexes, for example in an app's CI. It starts no node, and runs no method.
   ///
   /// - Parameters:
   ///   - actors: As for `start`.
@@ -20,6 +20,7 @@ extension ActorCluster {
     try await types.checkMethods()
     let reader = ReleaseReader(types, options)
     var owners: [[UInt8]: String] = [:]
+    var hasDroppedIndex = false
     var (count, messages, seenTypes) = (0, [String](), Set<String>())
     let note = { (problem: ReleaseProblem?) in
       guard let problem else { return }
@@ -31,9 +32,21 @@ extension ActorCluster {
       try opened.check(isOfActors: true, appVersion: options.appVersion)
       for try await page in opened.pages() {
         defer { page.taken.set(.success(())) }
-        for (actor, state) in page.states {
+        if !hasDroppedIndex,
+          let problem = page.catalogs.compactMap(reader.problem(withIndexesOf:)).first
+        {
+          hasDroppedIndex = true
+          note(problem)
+        }
+        for (actor, state, entries, catalog) in page.states {
           if seenTypes.insert(actor.type).inserted { note(reader.problem(withType: actor.type)) }
-          note(await reader.problem(with: state, of: actor, owners: &owners))
+          var problem = await reader.problem(with: state, of: actor, owners: &owners)
+          if problem == nil, case let kept = reader.keptIndexes(of: actor.type, in: catalog),
+            !kept.isEmpty
+          {
+            problem = await reader.problem(with: state, of: actor, indexes: kept, stored: entries)
+          }
+          note(problem)
         }
         for (name, message) in page.timers { note(await reader.problem(withTimer: name, message)) }
       }
@@ -82,7 +95,9 @@ extension ActorCluster {
 
 extension AppBackup {
   fileprivate struct Page: Sendable {
-    var states: [(ActorAddress, StoredState)] = []
+    var catalogs: [IndexCatalog] = []
+    /// Each with what the indexes have of it, and the catalog of its shard.
+    var states: [(ActorAddress, StoredState, IndexEntries, IndexCatalog?)] = []
     var timers: [(String, Envelope)] = []
     var byteCount = 0
     /// The reader waits for this, so memory has one page at a time.
@@ -93,7 +108,7 @@ extension AppBackup {
   fileprivate func pages() -> AsyncThrowingStream<Page, any Error> {
     let (stream, output) = AsyncThrowingStream<Page, any Error>.makeStream()
     let isStarted = startThread(name: "backup") {
-      var page = Page()
+      var (page, catalog, entries) = (Page(), IndexCatalog?.none, IndexEntries?.none)
       func flush(adding byteCount: Int) throws {
         page.byteCount += byteCount
         guard page.byteCount >= 1 << 20 else { return }
@@ -105,7 +120,9 @@ extension AppBackup {
       do {
         for shard in shards {
           try readActors(of: shard) { (type, key, state: StoredState) in
-            page.states.append((ActorAddress(type: type, key: key), state))
+            page.states.append(
+              (ActorAddress(type: type, key: key), state, entries.take() ?? IndexEntries(), catalog)
+            )
             try flush(adding: state.entryByteCount)
           } record: { record in
             switch record {
@@ -114,6 +131,10 @@ extension AppBackup {
               let envelope = Envelope(actor: message.actor, invocation: message.invocation)
               page.timers.append((name, envelope))
               try flush(adding: envelope.byteCount)
+            case .indexCatalog(let bytes):
+              catalog = try bytes.decoded() as IndexCatalog
+              page.catalogs.append(catalog!)
+            case .indexEntries(let bytes): entries = IndexEntries(bytes: bytes)
             default: break
             }
           }

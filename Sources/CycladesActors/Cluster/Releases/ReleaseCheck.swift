@@ -124,11 +124,15 @@ final class ReleaseCheck: Sendable {
     // A node that has stopped meanwhile must not record a release whose sample it has not read.
     guard let replicas = await replicas() else { return }
     for replica in replicas where options.checksRelease {
-      // Without a record, only a higher version shows that this is not the app that ran here.
-      if hasRun ?? (options.appVersion <= replica.appVersion) { continue }
-      let problem = await scan(of: replica.shard).firstProblemInSample(
+      if hasRun == true { continue }
+      // Without a record, only a higher version or another index shows that this is another release.
+      let (scan, mayHaveRun) = (
+        scan(of: replica.shard), hasRun == nil && options.appVersion <= replica.appVersion
+      )
+      if mayHaveRun, await !scan.hasIndexes { continue }
+      let problem = await scan.firstProblemInSample(
         byteCounts: &byteCounts, bytesMax: Self.sampleBytesMax)
-      guard let problem else { continue }
+      guard let problem, !mayHaveRun || problem.isSilent else { continue }
       throw ReplicationError(
         .incompatibleVersion,
         "this release cannot take over \(directory): \(problem.message) (not done: the data is intact)"

@@ -13,6 +13,14 @@ enum ReleaseProblem: Sendable {
   /// The actor would keep an index from being filled.
   case unindexable(ActorAddress, reason: String)
 
+  /// Whether the release would not fail on it, but let duplicates in or miss actors.
+  var isSilent: Bool {
+    switch self {
+    case .changedIndex, .droppedIndex: true
+    default: false
+    }
+  }
+
   /// What is wrong, and the remedy.
   var message: String {
     switch self {
@@ -93,14 +101,14 @@ struct ReleaseReader: Sendable {
 
   /// The indexes of a type that are complete in a shard, and that this release declares too. A node runs
   /// no other closures here, because a new one may trap.
-  func keptIndexes(of type: String, in replica: ActorShard) -> [IndexID] {
-    let complete = replica.indexes?.catalog.types[ExactString(type)]?.complete ?? []
+  func keptIndexes(of type: String, in catalog: IndexCatalog?) -> [IndexID] {
+    let complete = catalog?.types[ExactString(type)]?.complete ?? []
     return types[type]?.indexes.map(\.id).filter(complete.contains) ?? []
   }
 
-  func problem(withIndexesOf replica: ActorShard) -> ReleaseProblem? {
+  func problem(withIndexesOf catalog: IndexCatalog?) -> ReleaseProblem? {
     for type in types.all {
-      guard let entry = replica.indexes?.catalog.types[ExactString(type.name)],
+      guard let entry = catalog?.types[ExactString(type.name)],
         let dropped = entry.indexes.first(where: {
           $0.id.isUnique && entry.complete.contains($0.id) && !type.indexes.contains($0)
         }),
@@ -132,7 +140,7 @@ struct ReleaseReader: Sendable {
     return .changedIndex(index.name, actor)
   }
 
-  /// For a backup, which has no index rows. It runs all closures.
+  /// For a backup. It runs all closures.
   ///
   /// - Parameter owners: The key of the actor that has each unique value so far.
   nonisolated(nonsending) func problem(

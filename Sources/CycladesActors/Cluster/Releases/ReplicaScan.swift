@@ -92,6 +92,8 @@ struct ReplicaScan: Sendable {
     return copy.map { $0.pendingTimers($1, mailboxesMax: countMax) } ?? []
   }
 
+  var hasIndexes: Bool { get async { await read { $0.state.indexes != nil } == true } }
+
   /// The first problem in a sample whose size does not depend on that of the data.
   ///
   /// - Parameter byteCounts: By type, how much the samples have decoded. One that has reached `bytesMax`
@@ -102,11 +104,11 @@ struct ReplicaScan: Sendable {
       if let problem = await reader.problem(withTimer: name, message) { return problem }
     }
     guard let replica = await read({ $0.state }) else { return nil }
-    if let problem = reader.problem(withIndexesOf: replica) { return problem }
+    if let problem = reader.problem(withIndexesOf: replica.indexes?.catalog) { return problem }
     for type in replica.countByType.keys.sorted() {
       if let problem = reader.problem(withType: type) { return problem }
       guard byteCounts[type, default: 0] < bytesMax else { continue }
-      let indexes = reader.keptIndexes(of: type, in: replica)
+      let indexes = reader.keptIndexes(of: type, in: replica.indexes?.catalog)
       var pages = Pages(replica: replica, type: type, indexes: indexes)
       let page = await next(of: &pages, keyBytes: Self.sampleKeyBytes)
       for (actor, state, entries) in page ?? [] where byteCounts[type, default: 0] < bytesMax {
@@ -134,7 +136,7 @@ struct ReplicaScan: Sendable {
     guard let replica = await read({ $0.state }) else { return false }
     for type in replica.countByType.keys.sorted() {
       reader.problem(withType: type).map(body)
-      let indexes = reader.keptIndexes(of: type, in: replica)
+      let indexes = reader.keptIndexes(of: type, in: replica.indexes?.catalog)
       var pages = Pages(replica: replica, type: type, indexes: indexes, skipsRuns: skipsRuns)
       while reader.types[type] != nil, !Task.isCancelled, !pages.isFinished {
         guard let page = await next(of: &pages, keyBytes: Self.pageKeyBytes) else { return false }

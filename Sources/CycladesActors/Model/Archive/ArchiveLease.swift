@@ -13,7 +13,7 @@ struct ArchiveLease: Codable, Sendable {
   /// The last time that the archive can restore, or else when it began.
   private var restorableAt: UInt64
 
-  /// An archiver that is held up may come back within this time.
+  /// An archiver that is held up or restarted may come back within this time.
   private static let graceMilliseconds: UInt64 = 60_000
   /// An archive that has ended this long ago is taken to be given up.
   private static let forgottenMilliseconds: UInt64 = 7 * 86_400_000
@@ -32,9 +32,7 @@ struct ArchiveLease: Codable, Sendable {
     return true
   }
 
-  func isRecording(at time: UInt64) -> Bool {
-    archiver != nil && time < expiresAt + Self.graceMilliseconds
-  }
+  func isRecording(at time: UInt64) -> Bool { time < expiresAt + Self.graceMilliseconds }
 
   func age(at time: UInt64) -> Int? {
     time > expiresAt + Self.forgottenMilliseconds ? nil : Int(time - min(time, restorableAt))

@@ -18,10 +18,13 @@ final class CommandTail: @unchecked Sendable {
   private var last: UInt64 = 0
   private var byteCount = 0
 
+  static let shareMin = 1 << 20
+  /// A busy shard borrows up to so many shares of its node's room, and a node has at least that room.
+  static let sharesMax = 32
   private static let chunkBytes = 32 << 10
   private static let lifetimeMilliseconds: UInt64 = 60_000
 
-  func append(_ command: ActorCommand, at position: UInt64, time: UInt64, bytesMax: Int) {
+  func append(_ command: ActorCommand, at position: UInt64, time: UInt64, share: Int) {
     if position != last + 1 {
       chunks = []
       byteCount = 0
@@ -29,7 +32,7 @@ final class CommandTail: @unchecked Sendable {
     last = position
     if chunks.last?.commands.byteCount ?? .max >= Self.chunkBytes {
       while chunks.count > 1,
-        byteCount > bytesMax || chunks[0].time + Self.lifetimeMilliseconds < time
+        byteCount > share * Self.sharesMax || chunks[0].time + Self.lifetimeMilliseconds < time
       {
         byteCount -= chunks.removeFirst().commands.byteCount
       }
@@ -41,6 +44,20 @@ final class CommandTail: @unchecked Sendable {
     ArchivedCommands.append(at: time, to: &chunks[index].commands, command.append)
     byteCount += chunks[index].commands.byteCount
   }
+
+  /// Drops the expired commands of a reactor's replicas, and the oldest of all beyond their room.
+  static func trim(_ tails: [CommandTail], to bytesMax: Int, at time: UInt64) {
+    var byteCount = tails.reduce(0) { $0 + $1.byteCount }
+    while let oldest = tails.min(by: { $0.oldestTime < $1.oldestTime }), !oldest.chunks.isEmpty,
+      byteCount > bytesMax || oldest.oldestTime + 2 * lifetimeMilliseconds < time
+    {
+      let dropped = oldest.chunks.removeFirst().commands.byteCount
+      oldest.byteCount -= dropped
+      byteCount -= dropped
+    }
+  }
+
+  private var oldestTime: UInt64 { chunks.first?.time ?? .max }
 
   /// About `byteCountTarget` bytes of the commands after a position; `nil` if they are gone.
   func commands(after position: UInt64, byteCountTarget: Int) -> ArchivedCommands? {

@@ -44,6 +44,22 @@ struct IndexCatalog: Codable, Sendable {
 
   var hasFills: Bool { types.values.contains { $0.fill != nil } }
 
+  /// For a shard that has actors of all these: an index is complete if it is in each of them.
+  static func common(to all: [IndexCatalog]) -> IndexCatalog {
+    var common = IndexCatalog()
+    for type in Set(all.flatMap(\.types.keys)) {
+      let entries = all.map { $0.types[type] ?? Entry(fill: Fill()) }
+      let indexes = entries[0].indexes
+      let isSettled = entries.allSatisfy { $0.fill == nil && $0.indexes == indexes }
+      common.types[type] = Entry(
+        indexes: indexes,
+        complete: entries[0].complete.filter { id in entries.allSatisfy { $0.complete.contains(id) }
+        },
+        fill: isSettled ? nil : Fill())
+    }
+    return common
+  }
+
   func matches(_ declared: Declared) -> Bool {
     declared.allSatisfy { types[$0]?.indexes == $1 }
       && types.allSatisfy { $1.indexes.isEmpty || declared[$0] != nil }

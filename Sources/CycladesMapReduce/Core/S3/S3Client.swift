@@ -25,10 +25,13 @@ final class S3Client {
   ///
   /// Google Cloud Storage and R2 decompress an object that has `Content-Encoding: gzip`, unless the
   /// request `acceptsGzip`. Size, ETag and ranges are then not those of the stored bytes.
+  ///
+  /// - Parameter isValid: Whether a reply with a status of success is one of S3, and whole.
   @discardableResult func request(
     _ method: String, _ path: S3Path, query: [String: String] = [:],
     headers: [String: String] = [:],
-    body: [UInt8] = [], acceptsGzip: Bool = false, accepting accepted: [Int] = []
+    body: [UInt8] = [], acceptsGzip: Bool = false, accepting accepted: [Int] = [],
+    isValid: (S3Response) -> Bool = { _ in true }
   ) throws -> S3Response {
     var attempt = 0
     while true {
@@ -47,7 +50,9 @@ final class S3Client {
       }
       let status = response.status
       // Completing an upload can fail after its status has been sent.
-      let failedLate = method == "POST" && status == 200 && response.xml["Code"] != nil
+      let failedLate =
+        method == "POST" && status == 200 && response.xml["Code"] != nil
+        || (200..<300).contains(status) && !isValid(response)
       if (200..<300).contains(status) && !failedLate || accepted.contains(status) {
         return response
       }
@@ -79,6 +84,8 @@ final class S3Client {
           + "it begins with http://"
       case 0: "\(response.failure); check the network and AWS_ENDPOINT_URL"
       case 404 where detail.hasPrefix("NoSuchBucket"): "the bucket does not exist"
+      case 200..<300 where detail.isEmpty:
+        "the reply is cut off, or not one of S3; check AWS_ENDPOINT_URL and any proxy"
       case 401, 403: "\(detail.isEmpty ? "access denied" : detail); check the S3 credentials"
       default: "HTTP \(response.status) \(detail)"
       }
@@ -140,7 +147,8 @@ final class S3Client {
   ) {
     var query = ["list-type": "2", "prefix": prefix]
     if areDirect { query["delimiter"] = "/" }
-    let all = try pages(bucket, query, next: ["continuation-token": "NextContinuationToken"])
+    let all = try pages(
+      "ListBucketResult", bucket, query, next: ["continuation-token": "NextContinuationToken"])
     let objects = all.flatMap { $0.elements("Contents") }.map {
       Object(key: $0["Key"] ?? "", byteCount: Int($0["Size"] ?? "") ?? 0, tag: $0["ETag"] ?? "")
     }.filter { !$0.key.hasSuffix("/") }.sorted {
@@ -152,26 +160,45 @@ final class S3Client {
   /// The first keys that have a prefix; none if the credentials may not list it.
   func firstKeys(_ bucket: S3Path, prefix: String) throws -> [String] {
     let query = ["list-type": "2", "prefix": prefix, "max-keys": "100"]
-    let page = try request("GET", bucket.with(key: ""), query: query, accepting: [401, 403, 404])
-      .xml
+    let page = try request("GET", bucket.with(key: ""), query: query, accepting: [401, 403, 404]) {
+      $0.xml.isWhole("ListBucketResult")
+    }.xml
     return page.elements("Contents").compactMap { $0["Key"] }
   }
 
   /// The unfinished multipart uploads whose keys have a prefix.
   func uploads(_ bucket: S3Path, prefix: String) throws -> [(key: String, id: String)] {
     try pages(
-      bucket, ["uploads": "", "prefix": prefix],
+      "ListMultipartUploadsResult", bucket, ["uploads": "", "prefix": prefix],
       next: ["key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker"]
     ).flatMap { $0.elements("Upload") }.map { ($0["Key"] ?? "", $0["UploadId"] ?? "") }
   }
 
+  /// Deletes up to 1,000 objects of one bucket. Google Cloud Storage has no bulk deletion, and answers 404
+  /// for an absent object.
+  func delete(_ objects: [S3Path]) throws {
+    if objects.count > 1 {
+      let list = objects.map { "<Object><Key>\(S3Document.escaping($0.key))</Key></Object>" }
+      let reply = try request(
+        "POST", objects[0].with(key: ""), query: ["delete": ""],
+        body: Array("<Delete><Quiet>true</Quiet>\(list.joined())</Delete>".utf8),
+        accepting: [200, 400, 403, 404, 405, 501])
+      if reply.status == 200, reply.xml["Code"] == nil, reply.body.text.contains("<DeleteResult") {
+        return
+      }
+    }
+    for object in objects { try request("DELETE", object, accepting: [404]) }
+  }
+
   /// `next` maps the parameters that ask for the next page to the elements that have their values.
   private func pages(
-    _ bucket: S3Path, _ first: [String: String], next: [String: String]
+    _ root: String, _ bucket: S3Path, _ first: [String: String], next: [String: String]
   ) throws -> [S3Document] {
     var (query, pages) = (first, [S3Document]())
     while true {
-      let page = try request("GET", bucket.with(key: ""), query: query).xml
+      let page = try request("GET", bucket.with(key: ""), query: query) {
+        $0.xml.isWhole(root) && ["true", "false"].contains($0.xml["IsTruncated"])
+      }.xml
       pages.append(page)
       guard page["IsTruncated"] == "true" else { return pages }
       let before = query

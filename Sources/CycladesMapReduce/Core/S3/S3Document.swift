@@ -15,6 +15,19 @@ struct S3Document {
     return found
   }
 
+  /// Whether it ends with the root's closing tag. A reply with status 200 may break off.
+  func isWhole(_ root: String) -> Bool {
+    let end = bytes.lastIndex { $0 > UInt8(ascii: " ") } ?? bytes.startIndex - 1
+    return bytes[..<(end + 1)].reversed().starts(with: "</\(root)>".utf8.reversed())
+  }
+
+  static func escaping(_ text: String) -> String {
+    text.unicodeScalars.map {
+      "&<>".unicodeScalars.contains($0) || $0.value < 32 ? "&#\($0.value);" : String($0)
+    }
+    .joined()
+  }
+
   /// The text of the first element of a name.
   subscript(name: String) -> String? {
     guard let content = elements(name).first?.bytes else { return nil }

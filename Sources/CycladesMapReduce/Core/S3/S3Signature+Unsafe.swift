@@ -12,7 +12,7 @@
       (all["host"], all["x-amz-date"], all["x-amz-content-sha256"]) = (host, time, payload)
       all["x-amz-security-token"] = settings.sessionToken?.trimmed
       if hasBody { all["content-type"] = "application/octet-stream" }
-      if method == "PUT" {
+      if method == "PUT" || query == "delete=" {
         all["content-md5"] = Data(digest(body, by: "MD5")).base64EncodedString()
       }
       let sorted = all.sorted { $0.key < $1.key }

@@ -22,6 +22,8 @@ package protocol ShardAccess<State>: AnyObject {
 
   var runStatus: RunStatus { get }
 
+  /// How many bytes of large calls and entries should be on their way to a node.
+  func sendWindow(to node: NodeID) -> Int
   func runCounters(of shard: UInt32) -> RunCounters
   /// The node to try. Without a replica here it may be any member.
   func leader(of shard: UInt32) -> NodeID?

@@ -216,6 +216,7 @@ extension ShardNode: ShardAccess {
   func term(of shard: UInt32) -> UInt64? { host.ballot(leading: shard).map { UInt64($0.round) } }
   var usesLatestFormats: Bool { host.allRunCurrentRelease }
   var runStatus: RunStatus { host.runStatus }
+  func sendWindow(to node: NodeID) -> Int { host.sendWindow(to: node) }
   func runCounters(of shard: UInt32) -> RunCounters { host.runCounters(of: shard) }
   var reachableNodes: [NodeID] { host.reachableNodes.sorted() }
 

@@ -14,6 +14,7 @@ final class SiblingLink: SiblingHosts {
     /// Set while its node runs.
     fileprivate weak var link: SiblingLink?
     fileprivate let snapshotBytes = Atomic(0)
+    fileprivate let reclaimableBytes = Atomic(0)
     fileprivate let logBytes = Atomic(0)
 
     init(_ mailbox: Mailbox) { self.mailbox = mailbox }
@@ -97,6 +98,13 @@ final class SiblingLink: SiblingHosts {
 
   func introduce(_ hello: PeerHello) {
     tellOthers { $0.client?.host.introduced(by: hello) }
+  }
+
+  func scrubRuns() { tellOthers { $0.client?.host.scrubRuns() } }
+
+  func total(reclaimableBytes: Int) -> Int {
+    addresses[share.index].reclaimableBytes.store(reclaimableBytes, ordering: .relaxed)
+    return addresses.reduce(0) { $0 + $1.reclaimableBytes.load(ordering: .relaxed) }
   }
 
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int) {

@@ -127,6 +127,8 @@ extension ReplicaHost {
   /// that switches formats, and that older releases cannot decode.
   package var allRunCurrentRelease: Bool { app?.gate?.isOpen ?? false }
 
+  package var ballastByteCount: Int { folder.ballast?.byteCount ?? 0 }
+
   package var runStatus: RunStatus { app?.runs?.status ?? RunStatus() }
 
   package func runCounters(of group: UInt32) -> RunCounters {

@@ -67,6 +67,10 @@ final class RunRepairs {
       host.logger.error(
         "a run is damaged or missing; fetching it from another replica",
         metadata: ["path": "\(path)"])
+      if repairs.isEmpty {
+        host.scrubRuns()
+        host.siblings?.scrubRuns()
+      }
       repairs[id] = Repair(fileSize: try? Files.size(of: path), lostAt: host.now + Self.waitMax)
     }
   }

@@ -67,6 +67,9 @@ final class RunScrubber {
     roundAt = host.now + roundInterval / 32
   }
 
+  /// Begins the next round early. A disk with one damaged run may have more, which peers can still repair.
+  func hurry() { roundAt = min(roundAt, host.now) }
+
   func tick(_ now: UInt64) {
     guard !isBusy, now >= stepAt else { return }
     if current == nil, queue.isEmpty, now >= roundAt {

@@ -2,35 +2,12 @@ import CycladesPaxos
 import CycladesTransport
 import Logging
 
-/// How well a host keeps up with the runs of its groups.
-package struct RunStatus: Sendable {
-  /// Of the sealed rows that are still in memory.
-  package var unwrittenBytes = 0
-  /// The most runs of any group.
-  package var runCountMax = 0
-  /// Whether the disk has completed a run lately. One that hangs is left behind, not waited for.
-  package var isProgressing = false
-  /// Whether the disk has room only for what frees space.
-  package var isDiskFull = false
-
-  package init() {}
-}
-
-/// What a host has done for one group since its start.
-package struct RunCounters: Sendable {
-  package var merges = 0
-  /// Of runs and snapshots.
-  package var writtenBytes = 0
-
-  package init() {}
-}
-
 /// Keeps the files of a host's runs: writes sealed runs, merges them, and deletes those that neither a
 /// machine, a snapshot nor a reader refers to.
 final class RunStore: SnapshotWriterOwner {
   private enum Job {
     case flush(Run)
-    case merge(RunMerge)
+    case merge(RunMerge, byteCount: Int)
   }
 
   private unowned let host: ReplicaHost
@@ -45,11 +22,15 @@ final class RunStore: SnapshotWriterOwner {
   private var sweepAt: UInt64 = 0
   private(set) var status = RunStatus()
   var counters: [Int: RunCounters] = [:]
-  /// The room that the largest merge may need.
-  private(set) var mergeBytesMax = 0
+  private var usage = RunUsage()
+  private var gauge = DiskGauge()
+  /// The part of the backlog that a catch-up has left.
+  private var excused = (bytes: 0, runs: 0)
+  /// Until then the replay of the log may add to it.
+  private var replayEndsAt: UInt64?
   private(set) lazy var transfers = RunTransfers(self, host)
   private(set) lazy var repairs = RunRepairs(self, host)
-  private lazy var scrubber = RunScrubber(self, host)
+  private(set) lazy var scrubber = RunScrubber(self, host)
 
   private static let flushesMax = 4
   /// Two, so that a long merge does not hold up those of all other groups.
@@ -57,6 +38,9 @@ final class RunStore: SnapshotWriterOwner {
   private static let sweepInterval: UInt64 = 100_000_000
   private static let retryInterval: UInt64 = 1_000_000_000
   private static let progressTimeout: UInt64 = 3_000_000_000
+  private static let replayTime: UInt64 = 2_000_000_000
+  /// A replica that lacks more decided entries is catching up.
+  private static let lagMax: Slot = 8
 
   init(_ host: ReplicaHost) { self.host = host }
 
@@ -116,24 +100,60 @@ final class RunStore: SnapshotWriterOwner {
     }
   }
 
+  // MARK: Disk space
+
+  /// Returns the room that flushes and merges need. Call `noteSpace` with the same measurement.
+  func measure() -> Int {
+    let stored = files.values.reduce(0) { $0 + ($1.first?.info.byteCount ?? 0) }
+    let merging = jobs.values.reduce(0) {
+      guard case .merge(_, let byteCount) = $1.job else { return $0 }
+      return $0 + max(0, byteCount - $1.writer.byteCount)
+    }
+    usage = RunUsage(
+      host.held.compactMap { host.member($0)?.runMachine },
+      fileBytes: jobs.values.reduce(stored) { $0 + $1.writer.byteCount },
+      mergingBytes: merging, snapshotBytes: host.snapshots.byteCount)
+    return usage.unwrittenBytes + usage.mergeBytes
+  }
+
+  func noteSpace(_ space: DiskSpace, isExhausted: Bool, now: UInt64) {
+    let before = gauge.level
+    defer {
+      if gauge.level != before, max(gauge.level, before) >= .full {
+        host.logger.notice(
+          "the room for actors on this disk has changed",
+          metadata: [
+            "level": "\(gauge.level)", "free": "\(space.free)", "data": "\(usage.liveBytes)",
+          ])
+      }
+    }
+    gauge.update(
+      space,
+      reclaimableBytes: host.siblings?.total(reclaimableBytes: usage.reclaimableBytes)
+        ?? usage.reclaimableBytes,
+      liveBytes: usage.liveBytes * host.configuration.share.count,
+      isOutOfSpace: isExhausted || isFlushFailing, now: now)
+  }
+
+  /// Whether the disk is to be measured on every tick.
+  var isShortOfSpace: Bool { gauge.level != .normal || gauge.isReclaiming || isFlushFailing }
+
   // MARK: Flushes and merges
 
   func tick(_ now: UInt64) {
     transfers.tick(now)
     startFlushes(now)
     guard now >= sweepAt else { return }
-    sweepAt = now + Self.sweepInterval
+    sweepAt = now + Self.sweepInterval / (host.snapshots.space.isShort ? 4 : 1)
     removeUnusedFiles()
-    if files.isEmpty { return mergeBytesMax = 0 }
+    if files.isEmpty { return }
     // Such a node may well fill its disk, and must still serve deletions after a restart.
     host.folder.ballast?.keep()
     startMerges(now)
     repairs.tick(now)
     scrubber.tick(now)
-    mergeBytesMax = 0
     for group in host.held {
       guard let runs = host.member(group)?.runMachine?.runs else { continue }
-      mergeBytesMax = max(mergeBytesMax, runs.byteCount)
       host.snapshots.release(runsOutside: runs.all, of: group, now: now)
     }
   }
@@ -144,9 +164,17 @@ final class RunStore: SnapshotWriterOwner {
 
   private func startFlushes(_ now: UInt64) {
     status = RunStatus()
+    replayEndsAt = replayEndsAt ?? now + Self.replayTime
+    var isCatchingUp = now < replayEndsAt!
     for group in host.held {
-      guard let runs = host.member(group)?.runMachine?.runs.all, !runs.isEmpty else { continue }
-      status.runCountMax = max(status.runCountMax, runs.count)
+      guard let replica = host.member(group), let runs = replica.runMachine?.runs.all, !runs.isEmpty
+      else { continue }
+      if replica.core.lag > Self.lagMax { isCatchingUp = true }
+      if runs.count > status.runCountMax,
+        runs.allSatisfy({ $0.health == .intact }) || blocksMerges
+      {
+        status.runCountMax = runs.count
+      }
       for run in runs {
         guard let image = run.image else { continue }
         status.unwrittenBytes += image.count
@@ -161,30 +189,55 @@ final class RunStore: SnapshotWriterOwner {
     }
     if status.unwrittenBytes == 0 { isFlushFailing = false }
     status.isProgressing = now < progressAt + Self.progressTimeout && !isFlushFailing
-    status.isDiskFull = isFlushFailing || host.snapshots.pressure != .normal
+    excused.bytes = min(isCatchingUp ? .max : excused.bytes, status.unwrittenBytes)
+    excused.runs = min(isCatchingUp ? .max : excused.runs, status.runCountMax)
+    status.unwrittenBytes -= excused.bytes
+    status.runCountMax -= excused.runs
+    status.liveBytes = usage.liveBytes
+    status.burstBytes = gauge.burstBytes
+    status.diskLevel = gauge.level
+    status.isReclaiming = gauge.isReclaiming
+    status.isBeyondHelp = gauge.isBeyondHelp
   }
 
+  private var blocksMerges: Bool { host.configuration.plantedBug == .damageBlocksMerges }
+
   private func startMerges(_ now: UInt64) {
-    guard mergeCount < Self.mergesMax else { return }
+    // The disk keeps room for one.
+    let mergesMax = host.snapshots.space.isShort ? 1 : Self.mergesMax
+    guard mergeCount < mergesMax else { return }
     let merging = jobs.compactMap { if case .merge = $1.job { Int($0.group) } else { nil } }
     let due = host.held.compactMap { group -> (group: Int, machine: any RunMachine)? in
       guard !merging.contains(group), now >= mergeAgainAt[group] ?? 0 else { return nil }
       return host.member(group)?.runMachine.map { (group, $0) }
     }
     for (group, machine) in due.sorted(by: { $0.machine.runs.count > $1.machine.runs.count }) {
-      guard mergeCount < Self.mergesMax, let inputs = machine.runs.nextMerge(),
-        inputs.allSatisfy({ $0.health == .intact })
+      guard mergeCount < mergesMax,
+        let inputs = machine.runs.nextIntactMerge(avoidsLostRuns: !blocksMerges)
       else { continue }
       let merge = RunMerge(inputs, fold: machine.fold, plantedBug: host.configuration.plantedBug)
       let id = SnapshotID(run: merge.info, of: group)
       if let run = intactRun(id) {
         machine.runs.adopt(run)
-      } else if merge.info.compacts
-        || host.snapshots.space.fits(inputs.reduce(0) { $0 + $1.info.byteCount })
-      {
-        start(.merge(merge), id, merge)
+        continue
+      }
+      let byteCount = min(
+        inputs.reduce(0) { $0 + $1.info.byteCount },
+        merge.info.compacts ? machine.compactedByteCount : .max)
+      if hasRoom(toMerge: byteCount, compacts: merge.info.compacts) {
+        start(.merge(merge, byteCount: byteCount), id, merge)
       }
     }
+  }
+
+  /// Its inputs are deleted only after the next flushes and a snapshot, so it must leave room for those.
+  /// A compaction may spend a part of the ballast, because it gives more back.
+  private func hasRoom(toMerge byteCount: Int, compacts: Bool) -> Bool {
+    host.snapshots.measureSpace(host.now)
+    let space = host.snapshots.space
+    let left = space.free - byteCount - (space.snapshotBytes - usage.mergeBytes)
+    let isUrgent = compacts && gauge.level == .exhausted
+    return left >= (isUrgent ? (host.folder.ballast?.capacity ?? 0) / 4 : space.reserve / 2)
   }
 
   private func start(_ job: Job, _ id: SnapshotID, _ source: any SnapshotSource) {
@@ -207,10 +260,12 @@ final class RunStore: SnapshotWriterOwner {
       isFlushFailing = false
       add(run, of: group, index: try? run.index())
       host.snapshots.runWasWritten(of: group, error: nil)
-    case .merge(let merge):
+    case .merge(let merge, _):
       guard let run = merge.run else {
         try? Files.remove(file.path)
-        return failed(.merge(merge), of: group, ReplicationError(.ioFailed, "an input is damaged"))
+        return failed(
+          .merge(merge, byteCount: 0), of: group, ReplicationError(.ioFailed, "an input is damaged")
+        )
       }
       add(run, of: group, index: try? run.index())
       host.member(group)?.runMachine?.runs.adopt(run)
@@ -229,7 +284,7 @@ final class RunStore: SnapshotWriterOwner {
   private func failed(_ job: Job, of group: Int, _ error: ReplicationError) {
     let metadata: Logger.Metadata = ["group": "\(group)", "error": "\(error)"]
     guard case .flush = job else {
-      mergeAgainAt[group] = host.now + 5 * Self.retryInterval
+      mergeAgainAt[group] = host.now + (isShortOfSpace ? 1 : 5) * Self.retryInterval
       return host.logger.warning("cannot merge runs; retrying later", metadata: metadata)
     }
     flushAgainAt = host.now + Self.retryInterval / 4

@@ -150,6 +150,9 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     if type == [UInt8].self, tree.nodes[node].tag == .bytes {
       return identityCast(tree.input.array(tree.nodes[node].contents))
     }
+    if tree.nodes[node].tag == .bytes, FoundationData.isType(type) {
+      return FoundationData.make(type, of: tree.input.array(tree.nodes[node].contents))
+    }
     if tree.nodes[node].tag == .wideNegative, let value = try resolve(type, at: node) {
       return value
     }

@@ -197,6 +197,11 @@ struct TreeEncoder: PooledCoder, ~Copyable {
       scratch.append(bytes.rawSpan)
       return try set(node, .bytes, from: scratch.count - bytes.count)
     }
+    if FoundationData.isType(Value.self), nodes[node].kind == .empty,
+      case let bytes = FoundationData.bytes(of: value), !bytes.isEmpty
+    {
+      return try encodeComposite(bytes, at: node)
+    }
     if FoundationUUID.isType(Value.self) {
       let start = scratch.count
       FoundationUUID.append(value, to: scratch)

@@ -18,15 +18,15 @@ extension BackupCommand {
     defer { remote?.removeLocalCopy() }
     let store: any ArchiveStore = try remote.map(S3Archive.init) ?? ArchiveFolder(path: output)
     let archiver = Archiver(link, store: store, retention: .seconds((keepDays ?? 30) * 86400))
-    // Events are reported by one task at a time.
-    let terminal = Confined(Terminal(descriptor: STDERR_FILENO))
+    // Used under this lock.
+    let (terminal, lock) = (Confined(Terminal(descriptor: STDERR_FILENO)), Lock(()))
     defer { terminal.value.clear() }
     @Sendable func log(_ line: Line, _ text: String) {
       terminal.value.clear()
       writeAll((json ? (try? jsonLine(line)) ?? "" : text) + "\n", to: STDOUT_FILENO)
     }
-    let run = Task {
-      try await archiver.runAndRelease { event in
+    @Sendable func report(_ event: Archiver.Event) {
+      lock.withLock { _ in
         switch event {
         case .restorable(let milliseconds):
           let time = isoTime(milliseconds: milliseconds)
@@ -38,9 +38,11 @@ extension BackupCommand {
             "Copied all actors (\(count.grouped) bytes) to \(output).")
         case .gap(let cause):
           log(Line(event: "gap", cause: cause), "The archive has a gap, because \(cause).")
+        case .warning(let cause): log(Line(event: "warning", cause: cause), "Warning: \(cause).")
         }
       }
     }
+    let run = Task { try await archiver.runAndRelease(report: report) }
     onInterruption { _ in run.cancel() }
     try await run.value
   }
@@ -60,8 +62,10 @@ extension RestoreCommand {
           + "with --check, or with --output for a local copy")
     }
     let store: any ArchiveStore = try s3 ?? ArchiveFolder(path: input[0])
-    let listing = try ArchiveListing(store)
-    let chains = check ? listing.chains : [try listing.chain(for: at.map(Self.milliseconds))]
+    let time = try at.map(Self.milliseconds)
+    let chains =
+      try check
+      ? ArchiveListing(store).chains : [ArchiveListing(store, near: time).chain(for: time)]
     let terminal = Terminal(descriptor: STDERR_FILENO)
     defer { terminal.clear() }
     var local = try ArchiveFolder(path: target?.path ?? remote?.localPath ?? input[0])
@@ -69,6 +73,18 @@ extension RestoreCommand {
     let isCopied = target != nil || s3 != nil
     do {
       if isCopied { try copy(chains, from: store, to: local) { terminal.progress($0, "copying") } }
+      if !check {
+        // The copy ends before a damaged end.
+        let intact = try ArchiveReader(local).intactChain(for: time)
+        let damaged = chains[0].segments[intact.segments.count...].map(\.name)
+        try local.remove(damaged, of: intact.name)
+        if let name = damaged.first {
+          terminal.clear()
+          writeAll(
+            "Warning: the copy ends before \(intact.name)/\(name), because of damage there or later.\n",
+            to: STDERR_FILENO)
+        }
+      }
       let ranges = try ArchiveReader(local).check { terminal.progress($0, "verifying the archive") }
       terminal.clear()
       print("\(target?.name ?? store.name): verified. It can restore:")
@@ -78,7 +94,7 @@ extension RestoreCommand {
         )
       }
     } catch {
-      for chain in chains where isCopied { try? local.remove(chain.name) }
+      for chain in chains where isCopied { try? local.removeFolder(of: chain.name) }
       throw error
     }
     return true

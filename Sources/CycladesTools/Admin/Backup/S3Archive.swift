@@ -7,8 +7,9 @@ import CycladesTransport
 struct S3Archive: ArchiveStore {
   let name: String
   private let staging: String
-  /// The objects and their sizes, if the archive is only read.
-  private var listing: [String: Int]?
+  private var role = MapReduceError.Code.output
+  /// Of the objects in the chains that were listed for reading.
+  private let sizes = Lock<[String: Int]>([:])
 
   init(_ backup: S3Backup) {
     name = backup.url
@@ -18,24 +19,24 @@ struct S3Archive: ArchiveStore {
   /// `nil` if the prefix has no archive.
   init?(reading backup: S3Backup) throws {
     self.init(backup)
-    listing = try S3Folder(name, for: .input).sizes()
-    if listing?[ArchiveFormat.headerName] == nil { return nil }
+    role = .input
+    guard try has(ArchiveFormat.headerName) else { return nil }
   }
 
-  private func bucket() throws -> S3Folder {
-    try S3Folder(name, for: listing == nil ? .output : .input)
-  }
+  private func bucket() throws -> S3Folder { try S3Folder(name, for: role) }
 
   func create() {}
 
   func names(in chain: String?) throws -> [String] {
-    let prefix = chain.map { $0 + "/" } ?? ""
-    let paths =
-      try listing?.keys.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
-      ?? Array(S3Folder(chain.map { "\(name)/\($0)" } ?? name, for: .output).sizes().keys)
-    return Set(paths.map { String($0.prefix { $0 != "/" }) }).sorted()
+    guard let chain else { return try bucket().names() }
+    let found = try S3Folder("\(name)/\(chain)", for: role).sizes()
+    if role == .input {
+      sizes.withLock { for (file, size) in found { $0["\(chain)/\(file)"] = size } }
+    }
+    return Array(found.keys)
   }
 
+  func has(_ path: String) throws -> Bool { try bucket().has(path) }
   func read(_ path: String) throws -> [UInt8] { try bucket().contents(of: path) }
   func write(_ bytes: [UInt8], to path: String) throws { try bucket().put(path, bytes) }
 
@@ -54,11 +55,11 @@ struct S3Archive: ArchiveStore {
     try Files.removeTree(staging)
   }
 
-  func remove(_ chain: String) throws {
-    let bucket = try bucket()
-    for file in ArchiveFormat.markers { try bucket.remove("\(chain)/\(file)") }
-    for file in try names(in: chain) { try bucket.remove("\(chain)/\(file)") }
+  func remove(_ files: [String], of chain: String) throws {
+    try bucket().remove(files.map { "\(chain)/\($0)" })
   }
+
+  func removeFolder(of chain: String) {}
 
   /// Copies files into a folder.
   func download(_ paths: [String], to folder: String, progress: (Double) -> Void) throws {
@@ -66,7 +67,11 @@ struct S3Archive: ArchiveStore {
     for (index, path) in paths.enumerated() {
       progress(Double(index) / Double(paths.count))
       let file = try OpenFile(creating: "\(folder)/\(path)")
-      try bucket.download(path, byteCount: listing?[path] ?? 0) { try file.write($0) }
+      if let size = sizes.withLock({ $0[path] }) {
+        try bucket.download(path, byteCount: size) { try file.write($0) }
+      } else {
+        try file.write(bucket.contents(of: path))
+      }
     }
   }
 }

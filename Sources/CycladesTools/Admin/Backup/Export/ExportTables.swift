@@ -83,7 +83,7 @@ final class ExportTables {
       try add(message, to: "_messages.jsonl", "setAside", reason)
     case .timer(let message, let deadline):
       try add(message, to: "_timers.jsonl", "due", isoTime(milliseconds: deadline))
-    case .idempotencyKey, .outgoing, .delivered: break
+    case .idempotencyKey, .outgoing, .delivered, .indexCatalog, .indexEntries: break
     }
   }
 
