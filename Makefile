@@ -77,7 +77,7 @@ CHECKS := actors allocations app-backups app-chart applications backup bugs cart
   crash-states crowd dependent deploys differential elasticity engines \
   examples failed-reads fencing fixtures growth histories import import-sizes installation jobs languages last-release long-tests macos macros medium-tests network nodes operating ports \
   packaging rdb-files redis-py-tests redis-tests sanitize sanitize-tables sharding simd sizes slow-tests soak swift-jobs tables \
-  test-bench test-runner test-tooling tutorial upgrade-test vectors zones
+  test-bench test-runner test-tooling tutorial upgrade-test vectors year zones
 # The first word of ARGS may select a part of a target, which then gets the other words.
 NAME := $(firstword $(ARGS))
 run = $(MAKE) --no-print-directory $(1) ARGS='$(subst ','\'',$(wordlist 2,$(words $(ARGS)),$(ARGS)))'
@@ -309,6 +309,12 @@ ports: tools build built-examples ## Try each port from another namespace, witho
 app-backups: build built-examples ## Back up and archive actors amid kills, and restore them, also through S3; ARGS="--backups 3".
 	@.ci/setup moto "$(TOOLS)/moto"
 	"$(TOOLS)/moto/bin/python3" Tests/Actors/backups.py $(EXAMPLES)/ActorWorker .build/release/cyclades $(ARGS)
+	python3 Tests/Actors/archives.py $(EXAMPLES)/ActorWorker .build/release/cyclades
+
+.PHONY: year
+year: build built-examples ## Live through a year of churn, full disks, damage and restarts with an archive; needs root. ARGS="--months 4".
+	unshare --mount python3 Tests/Actors/small_disks.py $(EXAMPLES)/ActorWorker
+	unshare --mount python3 Tests/Actors/year.py $(EXAMPLES)/ActorWorker .build/release/cyclades $(ARGS)
 
 .PHONY: vectors
 vectors: tools ## Check the golden vectors of placement against PyPI's xxhash and uhashring.

@@ -5,6 +5,7 @@
 //   ActorWorker faulty ID FOLDER PORTS     crashes as its input says; see Faulty.swift
 //   ActorWorker backlog - - -              fills mailboxes as its input says; see Backlog.swift
 //   ActorWorker documents - - -            stores, checks and deletes states; see Documents.swift
+//   ActorWorker chores ID FOLDER PORTS     keeps a queue; see Chores.swift
 //   ActorWorker backups ID FOLDER PORTS    takes and restores backups; see Backups.swift
 //   ActorWorker orders ID FOLDER PORTS     charges orders; see Orders.swift
 //   ActorWorker customers - - PORTS        places orders as a client
@@ -166,6 +167,11 @@ if words[1] == "orders" {
 
 if words[1] == "documents" {
   try await serveDocuments(configuration)
+  exit(0)
+}
+
+if words[1] == "chores" {
+  try await serveChores(configuration)
   exit(0)
 }
 
