@@ -1,4 +1,5 @@
-// How late the timers of an idle cluster fire, and how soon a small index answers after a large restore.
+// How late the timers of an idle cluster fire, how soon a small index answers after a large restore, and what
+// the first page of an index costs after many changes.
 //
 //   actor-upkeep FOLDER FIRST-OF-THREE-PORTS ACTORS
 import CycladesActors
@@ -37,6 +38,15 @@ distributed actor Invoice: DurableActor {
   distributed func issue(_ number: Int) { state = number }
 }
 
+distributed actor Job: DurableActor {
+  typealias ActorSystem = ActorCluster
+  static let due = ActorIndex<Job, Int>("due") { $0 }
+  static let indexes = [due]
+  var state: Int?
+
+  distributed func putOff(until due: Int) { state = due }
+}
+
 struct Bench {
   let folder: String
   let port: Int
@@ -52,7 +62,8 @@ struct Bench {
             directory: "\(folder)/\(name)-\(node)")
           configuration.logger.logLevel = .error
           return try await ActorCluster.start(
-            configuration, actors: [Alarm.self, Customer.self, Invoice.self], restoringFrom: backup)
+            configuration, actors: [Alarm.self, Customer.self, Invoice.self, Job.self],
+            restoringFrom: backup)
         }
       }
       return try await group.reduce(into: [ActorCluster]()) { $0.append($1) }
@@ -94,11 +105,33 @@ struct Bench {
     }
   }
 
+  /// Puts off the first of 1,000 jobs again and again. Returns the CPU microseconds of all nodes for the next page.
+  func firstPage(_ cluster: ActorCluster, after changes: Range<Int>) async throws -> Int {
+    for round in stride(from: changes.lowerBound, to: changes.upperBound, by: 1000) {
+      try await withThrowingDiscardingTaskGroup { group in
+        for due in round..<round + 1000 {
+          group.addTask { try await cluster.actor(Job.self, "\(due % 1000)").putOff(until: due) }
+        }
+      }
+    }
+    try await Task.sleep(for: .seconds(5))
+    var costs: [Int] = []
+    for _ in 0..<11 {
+      let began = clock()
+      for _ in 0..<100 { _ = try await cluster.keys(orderedBy: Job.due).page(limit: 1) }
+      costs.append((clock() - began) / 100)
+    }
+    return costs.sorted()[costs.count / 2]
+  }
+
   func run(invoices: Int) async throws {
     let (nodes, backup) = (try await start("first", restoringFrom: nil), folder + "/backup")
     try await Task.sleep(for: .seconds(2))
     try await timers(nodes[0])
     try await fill(nodes[0], invoices: invoices)
+    let fresh = try await firstPage(nodes[0], after: 0..<1000)
+    let worn = try await firstPage(nodes[0], after: 1000..<max(1000, invoices))
+    print("The first page of an index: \(fresh) µs of CPU, and \(worn) after \(invoices) changes")
     try await nodes[0].backUp(to: backup)
     for node in nodes { await node.stop() }
     let restored = try await start("restored", restoringFrom: backup)
