@@ -92,6 +92,8 @@ final class Group {
   private var deferredEvents: [Event]?
   /// When this node last was a member or knew a leader, which implies that it is treated as one.
   var heardAt: UInt64 = 0
+  /// How many heartbeats its leader's node had sent at the first congestion since the leader was heard.
+  private var unledSince: Int?
   /// When this node last knew of a leader.
   private(set) var ledAt: UInt64 = 0
 
@@ -211,6 +213,12 @@ final class Group {
     let wasQuiet = core.isQuiet
     // A quiet group has no ticks.
     if wasQuiet, core.leader != nil { ledAt = reactor.now.nanoseconds }
+    if unledSince != nil {
+      switch event {
+      case .received(.accept, _, _), .received(.heartbeat, _, _): unledSince = nil
+      default: break
+      }
+    }
     core.step(event, into: &effects.value)
     if wasQuiet && !core.isQuiet { host.woke(index) }
     writeBeforeApplying()
@@ -239,6 +247,18 @@ final class Group {
   /// Excludes a stall of a peer or of this node from the core's timeouts.
   func discountStall(of node: NodeID, lasting duration: UInt64) {
     core.discountStall(of: node, lasting: duration, at: reactor.now.nanoseconds)
+  }
+
+  /// Whether a slow link may be why a node is not heard. It is not if that node's heartbeats arrive without
+  /// those of its leadership, which it has then given up.
+  ///
+  /// - Parameters:
+  ///   - heartbeatCount: Of that node so far.
+  ///   - countMax: Those of one election timeout.
+  func mayBeDelayed(_ node: NodeID, heartbeatCount: Int, countMax: Int) -> Bool {
+    guard core.leader == node else { return true }
+    unledSince = min(unledSince ?? .max, heartbeatCount)
+    return heartbeatCount - unledSince! <= countMax
   }
 
   /// Whether requests, queries or the switch to the floor are pending.

@@ -51,7 +51,12 @@ extension ReplicaHost {
     for peer in peerDirectory.ids {
       let delay = peerDirectory.sampleCongestion(
         of: peer, interval: configuration.timing.heartbeat, now: now)
-      if delay > 0 { discountStall(of: peer, lasting: delay) }
+      guard delay > 0 else { continue }
+      let count = peerDirectory.heartbeatCount(of: peer)
+      let countMax = Int(configuration.timing.electionTimeout / configuration.timing.heartbeat)
+      discountStall(of: peer, lasting: delay) {
+        $0.mayBeDelayed(peer, heartbeatCount: count, countMax: countMax)
+      }
     }
   }
 
@@ -81,8 +86,13 @@ extension ReplicaHost {
     }
   }
 
-  private func discountStall(of stalled: NodeID, lasting duration: UInt64) {
-    for index in awake.groups { member(index)?.discountStall(of: stalled, lasting: duration) }
+  private func discountStall(
+    of stalled: NodeID, lasting duration: UInt64, in isIncluded: (Group) -> Bool = { _ in true }
+  ) {
+    for index in awake.groups {
+      guard let group = member(index), isIncluded(group) else { continue }
+      group.discountStall(of: stalled, lasting: duration)
+    }
     for index in busy.groups {
       // Without a replica the members are not known.
       let isAffected = member(index)?.core.schedule.members(stalled).isEmpty != true

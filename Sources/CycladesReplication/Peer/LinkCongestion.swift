@@ -52,6 +52,7 @@ struct InboundProgress {
   var byteCount = 0
   /// When its last heartbeat arrived.
   var heardAt: UInt64 = 0
+  var heartbeatCount = 0
   private var sampled = (byteCount: 0, at: UInt64(0))
 
   static let frameBytesMin = 4 << 10

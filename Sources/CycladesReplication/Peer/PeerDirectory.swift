@@ -168,6 +168,8 @@ final class PeerDirectory {
     return delay
   }
 
+  func heartbeatCount(of peer: NodeID) -> Int { listener.progress[peer]?.heartbeatCount ?? 0 }
+
   func noteTransfer(from peer: NodeID, now: UInt64) { transfers.noteFrame(from: peer, now: now) }
 
   func noteAnswer(from peer: NodeID, askedAt: UInt64) {

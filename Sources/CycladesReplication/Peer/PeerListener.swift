@@ -15,7 +15,7 @@ final class PeerListener: Endpoint, FrameViewer {
   private var outdated: Set<ConnectionID> = []
   /// The connections that are lanes for transfers.
   private var transferLanes: [ConnectionID: NodeID] = [:]
-  private var progress: [NodeID: InboundProgress] = [:]
+  private(set) var progress: [NodeID: InboundProgress] = [:]
   /// The last connections. Each holds an input block, so one that has sent no hello by the time it
   /// leaves here is closed.
   private var recent: Deque<ConnectionID> = []
@@ -62,6 +62,7 @@ final class PeerListener: Endpoint, FrameViewer {
 
   func noteHeartbeat(from peer: NodeID, now: UInt64) {
     progress[peer, default: InboundProgress()].heardAt = now
+    progress[peer]?.heartbeatCount += 1
   }
 
   /// For how much longer a peer's heartbeats have waited behind frames that are arriving, in nanoseconds.
@@ -70,8 +71,7 @@ final class PeerListener: Endpoint, FrameViewer {
   func sampleDelay(of peer: NodeID, interval: UInt64, now: UInt64) -> UInt64 {
     guard let heardAt = progress[peer]?.heardAt, now > heardAt + 2 * interval else { return 0 }
     let partialBytes = peers.reduce(0) {
-      $1.value?.node == peer && transferLanes[$1.key] == nil
-        ? $0 + host.reactor.bufferedBytes($1.key) : $0
+      $1.value?.node == peer ? $0 + host.reactor.bufferedBytes($1.key) : $0
     }
     return progress[peer]!.sample(partialBytes: partialBytes, now: now)
   }
@@ -109,7 +109,7 @@ final class PeerListener: Endpoint, FrameViewer {
     if frame.byteCount == WireHeader.byteCount, handlesControl(frame, connection, peer.node) {
       return
     }
-    if frame.byteCount >= InboundProgress.frameBytesMin, transferLanes[connection] == nil {
+    if frame.byteCount >= InboundProgress.frameBytesMin {
       progress[peer.node]?.byteCount += frame.byteCount
     }
     var retained: Bytes?
