@@ -132,7 +132,7 @@ import Testing
     }
     try await run(FirstShopper.self) { cluster in
       try await cluster.actor(FirstShopper.self, "last").add("tea")
-      try FileManager.default.copyItem(atPath: folder, toPath: copy)
+      try copyRunningNode(folder, to: copy)
     }
     try FileManager.default.removeItem(atPath: folder)
     try FileManager.default.moveItem(atPath: copy, toPath: folder)

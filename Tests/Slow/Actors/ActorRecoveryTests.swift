@@ -107,7 +107,7 @@ private final class Site {
     try await site.start(1)
     for key in site.keys { for _ in 0..<10 { try await site.actor(key).bump() } }
     for _ in 0..<3 { try await site.pingAll() }
-    try files.copyItem(atPath: folder, toPath: folder + ".killed")
+    try copyRunningNode(folder, to: folder + ".killed")
     await site.stop(1)
     try site.wipe(1)
     try files.moveItem(atPath: folder + ".killed", toPath: folder)
