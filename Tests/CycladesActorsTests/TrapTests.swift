@@ -34,6 +34,55 @@ distributed actor Ticket: DurableActor {
   }
 }
 
+/// Lets the task of one method change the state while a later method awaits.
+private final class Interleaving: Sendable {
+  let isAwaiting = Atomic(false), hasChanged = Atomic(false)
+
+  func strayChange(_ change: () -> Void, isolation: isolated (any Actor)? = #isolation) async throws
+  {
+    try await waitUntil { self.isAwaiting.load(ordering: .relaxed) }
+    change()
+    hasChanged.store(true, ordering: .relaxed)
+  }
+
+  func awaitChange() async throws {
+    isAwaiting.store(true, ordering: .relaxed)
+    try await waitUntil { self.hasChanged.load(ordering: .relaxed) }
+  }
+}
+
+distributed actor StrayValue: DurableActor {
+  typealias ActorSystem = ActorCluster
+  var state = 1000
+
+  distributed func addLater() throws {
+    let steps = try actorSystem.dependency(Interleaving.self)
+    Task { try await steps.strayChange { state += 7 } }
+  }
+
+  distributed func add(awaiting: Bool) async throws -> Int {
+    if awaiting { try await actorSystem.dependency(Interleaving.self).awaitChange() }
+    state += 1
+    return state
+  }
+}
+
+distributed actor StrayObject: DurableActor {
+  typealias ActorSystem = ActorCluster
+  var state = Fare()
+
+  distributed func addLater() throws {
+    let steps = try actorSystem.dependency(Interleaving.self)
+    Task { try await steps.strayChange { state.cents += 7 } }
+  }
+
+  distributed func add(awaiting: Bool) async throws -> Int {
+    if awaiting { try await actorSystem.dependency(Interleaving.self).awaitChange() }
+    state.cents += 1
+    return state.cents
+  }
+}
+
 distributed actor Tariff: DurableActor {
   typealias ActorSystem = ActorCluster
   struct State: Codable { var plain: [Fare] = [], durable = DurableArray<Fare>() }
@@ -101,6 +150,25 @@ private distributed actor MistypedLimit: DurableActor {
     let text = await expectFailure(.misuse) { try await ticket.read() }
     #expect(text.contains("Ticket(\"a\")") && text.contains("a task has changed"))
     #expect(try await ticket.read().count == 0)
+    await cluster.stop()
+  }
+
+  @Test(arguments: [false, true])
+  func aStrayChangeIsNotPartOfTheMethodThatAwaits(isObject: Bool) async throws {
+    var options = ActorOptions()
+    options.dependencies[Interleaving.self] = Interleaving()
+    let types: [any DurableActor.Type] = [StrayValue.self, StrayObject.self]
+    let cluster = try await InMemoryActors(types, options: options).cluster
+    let (value, object) = (
+      cluster.actor(StrayValue.self, "a"), cluster.actor(StrayObject.self, "a")
+    )
+    func add(awaiting: Bool) async throws -> Int {
+      try await isObject ? object.add(awaiting: awaiting) : value.add(awaiting: awaiting)
+    }
+    try await isObject ? object.addLater() : value.addLater()
+    #expect(try await add(awaiting: true) == 1001)
+    await expectFailure(.misuse) { _ = try await add(awaiting: false) }
+    #expect(try await add(awaiting: false) == 1002)
     await cluster.stop()
   }
 

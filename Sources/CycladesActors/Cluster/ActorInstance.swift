@@ -63,7 +63,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     }
   }
 
-  /// `rollBack` replaces it.
+  /// Replaced after a throw, and while a task of an earlier method refers to it.
   private(set) var actor: Actor
   private let shared: Shared
   private var tracker = StateTracker()
@@ -80,11 +80,15 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   private var bits = SmallBytes.empty
   /// The state after the last method, if a task that it has started may still change that.
   private var stateAfterMethod: ComparableState?
+  /// The instances that tasks of earlier methods still refer to, with the state that each was left with.
+  private var retired: [(actor: Actor, state: ComparableState)] = []
   /// The stored state, while that gives another value at each activation, as by a default of `UUID()`.
   private var randomSource: StoredState?
 
   /// Enough to notice an initial `Bool.random()`.
   private static var initialSamples: Int { 20 }
+  /// Each is compared before each method. A change of an older one has no effect either, but is not reported.
+  private static var retiredMax: Int { 16 }
 
   /// - Parameter isReadable: Whether this release is known to read the state.
   init(
@@ -186,15 +190,47 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
 
   // MARK: Between methods
 
-  var mayHaveTasks: Bool { stateAfterMethod != nil }
+  var mayHaveTasks: Bool { stateAfterMethod != nil || !retired.isEmpty }
 
-  /// Whether a task has changed the state since its method returned.
-  nonisolated(nonsending) func hasStrayChange() async -> Bool {
+  /// Whether a task has changed the state since its method returned. If not, the next method gets an
+  /// instance that no such task refers to.
+  nonisolated(nonsending) func hasStrayChange(in cluster: ActorCluster) async -> Bool {
+    if let earlier = stateAfterMethod.take() {
+      let hasTasks = !isSolelyOwned(&actor)
+      if await hasChanged(actor, since: earlier) { return true }
+      if hasTasks { await retire(leaving: earlier, in: cluster) }
+    }
+    for index in retired.indices.reversed() {
+      let hasTasks = !isKnownUniquelyReferenced(&retired[index].actor)
+      if await hasChanged(retired[index].actor, since: retired[index].state) { return true }
+      if !hasTasks { retired.remove(at: index) }
+    }
+    return false
+  }
+
+  private nonisolated(nonsending) func hasChanged(_ actor: Actor, since earlier: ComparableState)
+    async -> Bool
+  {
+    await actor.whenLocal { [shared] in (try? earlier.equals($0.state, shared.codec)) != true }!
+  }
+
+  private nonisolated(nonsending) func retire(
+    leaving state: ComparableState, in cluster: ActorCluster
+  ) async {
+    // A copy of a class would share its fields, so such a state is decoded.
+    guard let copy = saved ?? state.decoded(shared.codec) else { return }
+    retired = retired.suffix(Self.retiredMax - 1) + [(actor, state)]
+    await replaceActor(with: copy, in: cluster)
+  }
+
+  private nonisolated(nonsending) func replaceActor(
+    with state: Actor.State, in cluster: ActorCluster
+  ) async {
+    actor = Actor(actorSystem: cluster)
     await actor.whenLocal { actor in
-      guard let earlier = self.stateAfterMethod.take(), !self.isUntouched(actor.state, of: actor)
-      else { return false }
-      return (try? earlier.equals(actor.state, self.shared.codec)) != true
-    }!
+      actor.state = state
+      self.save(actor.state, of: actor)
+    }
   }
 
   private func expectStrayChanges(of actor: isolated Actor) {
@@ -291,12 +327,8 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     if cluster.options.plantedBug == .throwKeepsEntries, !tracker.committed.collections.isEmpty {
       return true
     }
-    actor = Actor(actorSystem: cluster)
     stateAfterMethod = nil
-    await actor.whenLocal { actor in
-      actor.state = self.saved!
-      self.save(actor.state, of: actor)
-    }
+    await replaceActor(with: saved!, in: cluster)
     return true
   }
 }

@@ -140,7 +140,9 @@ final class ActorType: Sendable {
     do {
       if let active = run.instance {
         instance = active as! ActorInstance<Actor>
-        if instance.mayHaveTasks, await instance.hasStrayChange() { return refuseStrayChange(run) }
+        if instance.mayHaveTasks, await instance.hasStrayChange(in: cluster) {
+          return refuseStrayChange(run)
+        }
       } else {
         let hasCollections = run.storedState?.collections.isEmpty == false
         run.isLoading.store(hasCollections, ordering: .relaxed)

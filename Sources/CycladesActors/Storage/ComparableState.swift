@@ -31,6 +31,12 @@ enum ComparableState: Sendable {
     }
   }
 
+  /// A copy that shares no object with the state, if it was encoded.
+  func decoded<State: Codable & Sendable>(_ codec: StateCodec<State>) -> State? {
+    guard case .encoded(let bytes) = self else { return nil }
+    return (try? bytes.decoded() as State) ?? bytes.withBytes { try? codec.decode($0) }
+  }
+
   /// Equal bytes for equal states, which an app's own codec may not give.
   private static func bytes<State: Codable & Sendable>(of state: State, _ codec: StateCodec<State>)
     throws -> SmallBytes
