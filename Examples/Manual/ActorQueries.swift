@@ -3,12 +3,21 @@ import Foundation
 
 distributed actor Lobby: DurableActor {
   typealias ActorSystem = ActorCluster
-  static let readOnlyMethods = ["latest()", "lines(from:)"]
-  var state = DurableArray<String>()
+  static let readOnlyMethods = ["latest()", "lines(after:)"]
+  struct Line: Codable, Equatable { var time: Date, text: String }
+  var state = DurableArray<Line>()
 
-  distributed func post(_ line: String) { state.append(line) }
-  distributed func latest() -> [String] { Array(state.suffix(20)) }
-  distributed func lines(from start: Int) -> [String] { Array(state.dropFirst(start).prefix(100)) }
+  distributed func post(_ text: String) {
+    let earliest = (state.last?.time ?? .distantPast) + 1e-6
+    state.append(Line(time: max(actorSystem.now, earliest), text: text))
+  }
+
+  distributed func latest() -> [String] { state.suffix(20).map(\.text) }
+
+  distributed func lines(after time: Date) -> [Line] {
+    let seen = state.lastIndex { $0.time <= time } ?? -1
+    return Array(state.dropFirst(seen + 1).prefix(100))
+  }
 }
 
 func showLatest(_ cluster: ActorCluster) async throws {
@@ -18,9 +27,9 @@ func showLatest(_ cluster: ActorCluster) async throws {
 }
 
 func showEveryLine(_ cluster: ActorCluster) async throws {
-  let feed = cluster.watch(Lobby.self, "main", from: 0) { lobby, next in
-    let lines = try await lobby.lines(from: next)
-    return lines.isEmpty ? nil : (lines, next + lines.count)
+  let feed = cluster.watch(Lobby.self, "main", from: Date.distantPast) { lobby, time in
+    let lines = try await lobby.lines(after: time)
+    return lines.last.map { (lines, $0.time) }
   }
   for try await lines in feed { print(lines) }
 }
