@@ -39,7 +39,12 @@ final class MemberSimulation: @unchecked Sendable {
     try ActorSimulation.run(
       from: .init([OldMember.self], options: old), to: .init([NewMember.self], options: new),
       seed: seed
-    ) { try await MemberSimulation($0).replace(isWhole: bug != .dropsReplacedIndex) }
+    ) {
+      let (members, sticks) = (MemberSimulation($0), seed % 4 < 2 && bug == nil)
+      if sticks { await members.keepFillFromEnding() }
+      try await members.replace(isWhole: bug != .dropsReplacedIndex)
+      if bug == nil { try await members.handOverInNewRelease() }
+    }
   }
 
   /// Repeats a request under one key until it has an answer. Only faults may make it fail.
@@ -155,6 +160,24 @@ final class MemberSimulation: @unchecked Sendable {
       let setAside = try await once { try await $0.setAsideMessages() }
       if let first = setAside.first { throw Violation(message: "set aside: \(first)") }
       return counts.reduce(0, +) >= tipCount
+    }
+  }
+
+  /// Stores emails that differ only in case, so that the new index stays incomplete in their shards.
+  private func keepFillFromEnding() async {
+    let emails = ["twin", "Twin", "tWin", "twIn", "twiN", "TWin", "TWIn", "TWIN"]
+    _ = try? await each(emails) { [self] _, email in
+      try? await setEmail(email, of: email, through: simulation.cluster)
+    }
+  }
+
+  /// The former owner awaits the taker, whether or not the index is complete.
+  private func handOverInNewRelease() async throws {
+    _ = try await each((0..<6).map { "\($0)" }) { [self] _, key in
+      try await once { try await $0.actor(NewMember.self, key).hand(over: "heir " + key) }
+      try await eventually("the handover by \(key)") {
+        try await once { try await $0.actor(NewMember.self, "heir " + key).address() } == "e" + key
+      }
     }
   }
 

@@ -70,6 +70,15 @@ distributed actor NewMember: DurableActor {
     return true
   }
 
+  distributed func hand(over other: String) async throws {
+    guard let email = state.login.take() else { return }
+    try await send(to: NewMember.self, key) { try await $0.give(email, to: other) }
+  }
+
+  distributed func give(_ email: String, to other: String) async throws {
+    try await actorSystem.actor(NewMember.self, other).setEmail(email)
+  }
+
   distributed func setNickname(_ name: String) { state.nickname = name }
   distributed func receiveTip() { state.tipCount += 1 }
 

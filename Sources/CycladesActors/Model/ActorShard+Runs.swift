@@ -218,3 +218,12 @@ extension TypedMachine<ActorShard> {
   /// What a seal would move out of memory.
   var bufferedByteCount: Int { unsealedByteCount }
 }
+
+extension StoredState {
+  /// Of a finished lookup; `nil` if the actor is not stored.
+  init?(found: RunLookup) {
+    let deltas = found.deltas
+    guard let row = found.value ?? (deltas.isEmpty ? nil : .empty) else { return nil }
+    self = row.withBytes { StoredState(row: $0, deltas: deltas.rawSpan) }
+  }
+}

@@ -83,6 +83,25 @@ final class RuntimeHandle: Sendable {
     }
   }
 
+  /// An actor's state as this node's replica has it, without its turn. `nil` if there is no such replica.
+  func committedState(of actor: ActorAddress, in shard: UInt32) async
+    -> Result<StoredState?, any Error>?
+  {
+    let name = Reply.bytes(actor.append)
+    switch await call({ $0.access.machine(of: shard)?.state.locate(name.rawSpan) }) ?? nil {
+    case nil: return nil
+    case .memory(let state): return .success(state)
+    case .runs(let lookup):
+      return await offload {
+        Result {
+          var lookup = lookup
+          try lookup.finish()
+          return StoredState(found: lookup)
+        }
+      }
+    }
+  }
+
   /// Runs work that blocks on a thread of its own, or at once in a simulation, where it is `nil` if the
   /// reactor has ended.
   nonisolated(nonsending) func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value)

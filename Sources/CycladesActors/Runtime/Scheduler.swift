@@ -250,11 +250,7 @@ final class Scheduler {
 
   private func readState(_ lookup: RunLookup, into activation: Activation) {
     read(lookup, for: activation) { found in
-      let deltas = found.deltas
-      let state = (found.value ?? (deltas.isEmpty ? nil : .empty))?.withBytes {
-        StoredState(row: $0, deltas: deltas.rawSpan)
-      }
-      return (state: state, deltaByteCount: deltas.count)
+      (state: StoredState(found: found), deltaByteCount: found.deltas.count)
     } use: { [self] found in
       loaded(found.state, into: activation)
       activation.footprint.deltaByteCount = found.deltaByteCount

@@ -83,7 +83,8 @@ extension ActorCluster {
     let inquiry = ClaimInquiry(owner: owner.path, entry: entry)
     let shard = owner.key.shard(among: options.shards)
     var verdict = ClaimInquiry.Verdict.unknown
-    if turn.usesLatestFormats, options.plantedBug != .freedValueWaitsForTurn {
+    let needsTurn = !turn.usesLatestFormats || options.plantedBug == .freedValueWaitsForTurn
+    if !needsTurn {
       let request = Request(actor: .shard(shard), invocation: try inquiry.invocation())
       verdict = try await submit(request, to: shard).decoded()
     } else {
@@ -94,8 +95,12 @@ extension ActorCluster {
     }
     if options.plantedBug == .twoOwners, verdict != .held { return .free }
     guard verdict == .unknown else { return verdict }
-    let question = IndexCall.holds(claim: UniqueClaim.actor(for: entry).key)
-    return try await callBuiltIn(owner, question).decoded() ? .held : .free
+    let answer =
+      needsTurn
+      ? try await callBuiltIn(owner, .holds(claim: UniqueClaim.actor(for: entry).key))
+      : try await callBuiltIn(
+        UniqueClaim.witness(of: owner), .hasCommitted(type: ExactString(owner.type), entry: entry))
+    return try answer.decoded() ? .held : .free
   }
 
   private nonisolated(nonsending) func callBuiltIn(_ actor: ActorAddress, _ method: IndexCall)

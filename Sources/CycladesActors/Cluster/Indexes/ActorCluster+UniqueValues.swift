@@ -20,6 +20,9 @@ extension ActorCluster {
       case .holds(let claim):
         guard let holds = await holds(claim, run, type) else { return }
         run.result = .value(try SmallBytes(encoding: holds))
+      case .hasCommitted(let type, let entry):
+        let owner = ActorAddress(type: type.text, key: run.turn.actor.key)
+        run.result = await Turn.$current.withValue(run.turn) { await witness(entry, in: owner) }
       case .verify(let claim, let generation):
         guard await holds(claim, run, type) == false else { return }
         let release = IndexCall.release(generation: generation).invocation
@@ -51,6 +54,28 @@ extension ActorCluster {
       entries = current
     }
     return entries.unique().contains { UniqueClaim.actor(for: $0).key == claim }
+  }
+
+  /// Whether the committed state of an actor whose shard this node leads has an entry.
+  private nonisolated(nonsending) func witness(_ entry: [UInt8], in owner: ActorAddress) async
+    -> CallResult
+  {
+    guard let type = types[owner.type] else {
+      return .failure(.unknownActor, "node \(node) was started without the type \(owner.type)")
+    }
+    let shard = owner.key.shard(among: options.shards)
+    guard let found = await runtime(of: shard).committedState(of: owner, in: UInt32(shard)) else {
+      return .failure(.timeout, "its shard has moved")
+    }
+    do {
+      guard let state = try found.get() else { return .value(try SmallBytes(encoding: false)) }
+      let entries = try await type.checkState(state, owner, self, [IndexID(of: entry.rawSpan)])
+      return .value(try SmallBytes(encoding: entries.unique().contains(entry)))
+    } catch let damage as RunError {
+      return damage.isPermanent ? damage.result(.notDone) : .failure(.timeout, "it awaits a repair")
+    } catch {
+      return .failure(.coding, "the stored state of \(owner) does not decode: \(error)")
+    }
   }
 
   private func perform(_ call: IndexCall, asClaim run: MethodRun) throws {

@@ -21,6 +21,11 @@ struct UniqueClaim: Codable, Sendable {
     return ActorAddress(
       type: typeName, key: String(hash.high, radix: 16) + "-" + String(hash.low, radix: 16))
   }
+
+  /// Reads an owner's state in the owner's shard, but in a turn of its own. It is never stored.
+  static func witness(of owner: ActorAddress) -> ActorAddress {
+    ActorAddress(type: typeName, key: owner.key)
+  }
 }
 
 /// The built-in methods of indexes. Each call has one argument, which is this value.
@@ -32,8 +37,10 @@ enum IndexCall: Codable, Sendable {
   case check
   /// To a claim.
   case release(generation: UInt64)
-  /// To an owner. Gives whether it has the value.
+  /// To an owner, until cluster version 9. Gives whether it has the value.
   case holds(claim: String)
+  /// To an owner's `witness`. Gives whether the owner's committed state has the value.
+  case hasCommitted(type: ExactString, entry: [UInt8])
   /// To an owner, which releases a claim whose value it does not have.
   case verify(claim: String, generation: UInt64)
   /// To any actor, whose entries it brings up to date. Gives its `IndexFailure`s, if it has any.
