@@ -58,7 +58,7 @@ struct StorageBudget {
   private static let sealByteCounts = 4 << 10...4 << 20
   /// More runs than this in a shard mean that the merges are behind.
   private static let runCountMax = 48
-  /// So little data is not what has filled a disk.
+  /// So little data is not what has filled a disk, unless that is tiny.
   private static let negligibleBytes = 16 << 20
 
   init(
@@ -123,10 +123,10 @@ struct StorageBudget {
     // data outgrow it, unless that data is gone and it still has no room.
     let isDispensable = full.count == 1 && full == beyondHelp && hasSpareReplica && nodeCount() >= 3
     liveBytesWhenFull = full.isEmpty ? 0 : max(liveBytesWhenFull, status.liveBytes)
+    let negligible = min(Self.negligibleBytes, status.reserveBytes)
     leavesFullDiskBehind =
       isDispensable
-      && (leavesFullDiskBehind
-        || status.liveBytes <= max(liveBytesWhenFull / 2, Self.negligibleBytes))
+      && (leavesFullDiskBehind || status.liveBytes <= max(liveBytesWhenFull / 2, negligible))
     isDiskSlow = !slow.isEmpty
     diskLevel =
       if leavesFullDiskBehind {

@@ -71,6 +71,8 @@ final class Snapshots: SnapshotWriterOwner {
   private var writeBackoff: UInt64 = 0
   /// Why the last snapshot was not written.
   private var lastError: ReplicationError?
+  /// Whether the last one was not even begun, because it did not fit.
+  private var lackedRoom = false
   /// Peers that wait for the snapshot that is being written.
   private var waiting: Set<NodeID> = []
   private(set) var space: DiskSpace
@@ -195,7 +197,10 @@ final class Snapshots: SnapshotWriterOwner {
 
   /// Writes a snapshot if the stored one keeps runs that were merged, and that outweigh it.
   func release(runsOutside current: [Run], of group: Int, now: UInt64) {
-    guard writer == nil, now >= writeAgainAt, let snapshot = stored[group] else { return }
+    // This one may make the room that another group's has lacked.
+    guard writer == nil, now >= writeAgainAt || lackedRoom && fits(bytesToWrite(group)),
+      let snapshot = stored[group]
+    else { return }
     let dead = snapshot.runs.filter { run in !current.contains { $0.info == run.info } }
     let deadBytes = dead.reduce(0) { $0 + $1.info.byteCount }
     if deadBytes > (space.isShort ? 1 : 4) * snapshot.byteCount
@@ -335,6 +340,12 @@ final class Snapshots: SnapshotWriterOwner {
     (host.replica(group)?.machine as? any ExportingMachine)?.isExporting == true
   }
 
+  /// A log that waits for space, or whose writers do, takes none meanwhile.
+  private func fits(_ byteCount: Int) -> Bool {
+    let logWaits = host.log.isOutOfSpace || host.runs?.holdsWritersBack == true
+    return space.fits(byteCount) || logWaits && space.free >= byteCount
+  }
+
   private func write(_ group: Int, _ now: UInt64, evenIfCovered: Bool = false) {
     guard let replica = host.replica(group), !replica.core.isOutvoted, !replica.isHalted,
       receivers[group] == nil, !replica.isUnloaded
@@ -353,8 +364,8 @@ final class Snapshots: SnapshotWriterOwner {
     let id = SnapshotID(
       group: UInt32(group), slot: replica.core.applied, number: max(1, host.reactor.random()))
     let byteCount = bytesToWrite(group)
-    // A log that waits for space takes none meanwhile.
-    guard space.fits(byteCount) || host.log.isOutOfSpace && space.free >= byteCount else {
+    lackedRoom = !fits(byteCount)
+    if lackedRoom {
       let error = "it needs about \(byteCount) bytes, but the disk has only \(space.free) free"
       return notWritten(id, ReplicationError(.ioFailed, error))
     }

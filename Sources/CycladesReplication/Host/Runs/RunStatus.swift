@@ -8,6 +8,8 @@ package struct RunStatus: Sendable {
   package var isProgressing = false
   /// About the size of the groups' data, without garbage.
   package var liveBytes = 0
+  /// See `DiskSpace`.
+  package var reserveBytes = Int.max
   /// What a leader may write before an alarm could stop it, while all disks have room and otherwise.
   package var burstBytes = (usual: Int.max, whenShort: Int.max)
   /// See `DiskGauge`.

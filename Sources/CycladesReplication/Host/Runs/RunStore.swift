@@ -138,6 +138,8 @@ final class RunStore: SnapshotWriterOwner {
   /// Whether the disk is to be measured on every tick.
   var isShortOfSpace: Bool { gauge.level != .normal || gauge.isReclaiming || isFlushFailing }
 
+  var holdsWritersBack: Bool { gauge.isReclaiming || gauge.level == .exhausted }
+
   // MARK: Flushes and merges
 
   func tick(_ now: UInt64) {
@@ -194,6 +196,7 @@ final class RunStore: SnapshotWriterOwner {
     status.unwrittenBytes -= excused.bytes
     status.runCountMax -= excused.runs
     status.liveBytes = usage.liveBytes
+    status.reserveBytes = host.snapshots.space.reserve
     status.burstBytes = gauge.burstBytes
     status.diskLevel = gauge.level
     status.isReclaiming = gauge.isReclaiming
