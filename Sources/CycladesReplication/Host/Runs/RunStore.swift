@@ -24,6 +24,8 @@ final class RunStore: SnapshotWriterOwner {
   var counters: [Int: RunCounters] = [:]
   private var usage = RunUsage()
   private var gauge = DiskGauge()
+  /// What the files lack of their runs.
+  private var shortfalls: (bytes: [SnapshotID: Int], checkAt: UInt64) = ([:], 0)
   /// The part of the backlog that a catch-up has left.
   private var excused = (bytes: 0, runs: 0)
   /// Until then the replay of the log may add to it.
@@ -82,6 +84,7 @@ final class RunStore: SnapshotWriterOwner {
   func add(_ run: Run, of group: Int, index: RunIndex?) {
     let id = SnapshotID(run: run.info, of: group)
     if !runs(id).contains(where: { $0 === run }) { register(run, of: group) }
+    shortfalls.bytes[id] = nil
     for sharer in runs(id) { sharer.attach(to: host.folder.path(of: id), index: index) }
   }
 
@@ -104,7 +107,10 @@ final class RunStore: SnapshotWriterOwner {
 
   /// Returns the room that flushes and merges need. Call `noteSpace` with the same measurement.
   func measure() -> Int {
-    let stored = files.values.reduce(0) { $0 + ($1.first?.info.byteCount ?? 0) }
+    if host.snapshots.space.isShort, host.now >= shortfalls.checkAt { findShortfalls() }
+    let stored = files.reduce(0) {
+      $0 + ($1.value.first?.info.byteCount ?? 0) - (shortfalls.bytes[$1.key] ?? 0)
+    }
     let merging = jobs.values.reduce(0) {
       guard case .merge(_, let byteCount) = $1.job else { return $0 }
       return $0 + max(0, byteCount - $1.writer.byteCount)
@@ -114,6 +120,22 @@ final class RunStore: SnapshotWriterOwner {
       fileBytes: jobs.values.reduce(stored) { $0 + $1.writer.byteCount },
       mergingBytes: merging, snapshotBytes: host.snapshots.byteCount)
     return usage.unwrittenBytes + usage.mergeBytes
+  }
+
+  /// Someone may have removed a file to make room. That room is not the data's, because the repair needs it.
+  private func findShortfalls() {
+    shortfalls = ([:], host.now + Self.retryInterval)
+    for (id, runs) in files {
+      guard let run = runs.first, run.path != nil else { continue }
+      let byteCount: Int
+      do { byteCount = try Files.size(of: host.folder.path(of: id)) } catch {
+        if Files.isOutOfResources(error) { continue }
+        byteCount = 0
+      }
+      guard byteCount < run.info.byteCount else { continue }
+      shortfalls.bytes[id] = run.info.byteCount - byteCount
+      if run.health == .intact { _ = run.fail("its file is missing or cut short") }
+    }
   }
 
   func noteSpace(_ space: DiskSpace, isExhausted: Bool, now: UInt64) {
