@@ -21,7 +21,9 @@ cyc_column cyc_parse_text(cyc_batch *batch, cyc_cells cells, uint32_t options) {
     out = copy(out, cell.bytes, cell.length);
     ends[row] = (int32_t)(out - start);
     if (LIKELY(cell.length > 0)) continue;
-    if (options & CYC_EMPTY_IS_NULL || (options & CYC_KEEP_NULLS && cell.flags & CYC_CELL_JSON)) {
+    const bool is_bare = !(cell.flags & CYC_CELL_QUOTED);
+    if (options & CYC_EMPTY_IS_NULL || (options & CYC_BARE_IS_NULL && is_bare)
+      || (options & CYC_KEEP_NULLS && cell.flags & CYC_CELL_JSON)) {
       clear_valid(batch, &column, row);
     }
   }

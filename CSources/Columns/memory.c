@@ -80,3 +80,8 @@ intptr_t **cyc_task_counters(void) {
   static _Thread_local intptr_t *counters;
   return &counters;
 }
+
+void **cyc_task_zone(void) {
+  static _Thread_local void *zone;
+  return &zone;
+}

@@ -29,7 +29,9 @@ static bool is_formula(const cyc_cell_format *format, cyc_cell cell) {
 
 static bool needs_quotes(const cyc_cell_format *format, cyc_cell cell) {
   // Readers skip an empty line.
-  if (cell.length == 0) return format->is_alone;
+  if (cell.length == 0) {
+    return format->is_alone || (format->quotes_empty && !(cell.flags & CYC_CELL_JSON));
+  }
   if (is_blank(cell.bytes[0]) || is_blank(cell.bytes[cell.length - 1])) return true;
   for (uint32_t at = 0; at < cell.length; at++) {
     uint8_t byte = cell.bytes[at];
@@ -89,7 +91,7 @@ void cyc_write_rows(cyc_batch *batch, const cyc_column *columns, const cyc_cell_
   for (uint32_t row = 0, count = batch->count; row < count; row++) {
     for (uint32_t i = 0; i < width; i++) {
       const cyc_column *column = &columns[i];
-      if (LIKELY(plain[i])) {
+      if (LIKELY(plain[i] && column->offsets[row] != column->offsets[row + 1])) {
         const int32_t start = column->offsets[row], end = column->offsets[row + 1];
         *out = separator;
         out += first + i > 0;

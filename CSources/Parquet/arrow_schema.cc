@@ -7,6 +7,8 @@
 #include <arrow/util/key_value_metadata.h>
 #include <parquet/arrow/schema.h>
 
+#include <cstring>
+
 #include "types.h"
 
 namespace cyclades {
@@ -27,6 +29,12 @@ static void apply_arrow_types(const arrow::FieldVector &stored, std::vector<Fiel
     if (type->id() == arrow::Type::TIMESTAMP && field.type.kind == CYC_TYPE_TIMESTAMP) {
       const std::string &zone = static_cast<const arrow::TimestampType *>(type)->timezone();
       if (field.type.is_utc && zone != "UTC") field.zone = zone;
+    }
+    // See `narrow_integers`. No other integer is stored as bytes.
+    if (arrow::is_integer(type->id()) && field.type.kind == CYC_TYPE_BINARY) {
+      bool is_signed = arrow::is_signed_integer(type->id());
+      field.type = {is_signed ? CYC_TYPE_DECIMAL : CYC_TYPE_UNSUPPORTED, 39, 0, false};
+      field.is_little_endian = true;
     }
     bool is_int64 = field.type.kind == CYC_TYPE_INTEGER && field.type.width == 64;
     if (type->id() == arrow::Type::DURATION && is_int64) {
@@ -69,6 +77,48 @@ static void read_pandas_zones(std::string_view json, std::vector<Field> &fields)
   }
 }
 
+// Polars has integers of 128 bits, for which Arrow refuses the whole schema. This gives them 64 bits
+// in the schema's FlatBuffer. Its slots are those of Arrow's Message.fbs and Schema.fbs.
+class IntegerNarrower {
+public:
+  explicit IntegerNarrower(std::string &bytes) : bytes(bytes) {}
+
+  // The message follows a marker and its length.
+  void narrow_integers() { narrow_fields(follow(slot(follow(slot(follow(8), 2)), 1)), 0); }
+
+private:
+  std::string &bytes;
+  int fields_left = 1 << 20;
+
+  // Offset 0 stands for what is absent or outside the bytes.
+  template <typename T> T at(size_t offset) const {
+    T value = 0;
+    if (offset > 0 && offset < bytes.size() && sizeof(T) <= bytes.size() - offset) {
+      std::memcpy(&value, &bytes[offset], sizeof(T));
+    }
+    return value;
+  }
+
+  size_t follow(size_t offset) const { return offset ? offset + at<uint32_t>(offset) : 0; }
+
+  size_t slot(size_t table, size_t number) const {
+    const size_t vtable = table - size_t(int64_t(at<int32_t>(table))), entry = 4 + 2 * number;
+    const size_t offset = entry < at<uint16_t>(vtable) ? at<uint16_t>(vtable + entry) : 0;
+    return table && offset ? table + offset : 0;
+  }
+
+  void narrow_fields(size_t list, int depth) {
+    const uint8_t integer_type = 2;
+    for (size_t i = 0; depth < 200 && i < at<uint32_t>(list) && fields_left-- > 0; i++) {
+      const size_t field = follow(list + 4 + 4 * i), width = slot(follow(slot(field, 3)), 0);
+      if (at<uint8_t>(slot(field, 2)) == integer_type && at<int32_t>(width) == 128) {
+        bytes[width] = 64;
+      }
+      narrow_fields(follow(slot(field, 5)), depth + 1);
+    }
+  }
+};
+
 // A schema that this Arrow cannot read is ignored, because the Parquet types hold without it.
 void read_arrow_schema(const parquet::FileMetaData &file, std::vector<Field> &fields) {
   const auto &metadata = file.key_value_metadata();
@@ -79,6 +129,7 @@ void read_arrow_schema(const parquet::FileMetaData &file, std::vector<Field> &fi
   }
   arrow::Result<std::string> bytes = arrow::util::base64_decode(metadata->value(index));
   if (!bytes.ok()) return;
+  IntegerNarrower(*bytes).narrow_integers();
   arrow::io::BufferReader input(std::make_shared<arrow::Buffer>(*bytes));
   arrow::ipc::DictionaryMemo dictionaries;
   auto schema = arrow::ipc::ReadSchema(&input, &dictionaries);

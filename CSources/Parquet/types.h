@@ -14,6 +14,7 @@ struct Field {
   Form form = scalar;
   cyc_type type = {CYC_TYPE_NESTED, 0, 0, false};
   Annotation annotation = none;
+  bool is_little_endian = false; // of a decimal, which Polars' integer of 128 bits is read as
   std::string zone;
   std::string reference_system; // of a geometry or geography
   int edge_algorithm = 0;       // of a geography

@@ -103,8 +103,11 @@ struct Widener {
     Bytes out;
     for (int i = 0; i < count; i++) {
       if (is_decimal) {
+        std::string_view bytes = text(values[i]);
+        std::string reversed;
+        if (field.is_little_endian) bytes = reversed.assign(bytes.rbegin(), bytes.rend());
         PARQUET_ASSIGN_OR_THROW(auto mantissa,
-          arrow::Decimal256::FromBigEndian(values[i].ptr, int32_t(text(values[i]).size())));
+          arrow::Decimal256::FromBigEndian(bytes_of(bytes), int32_t(bytes.size())));
         out.append(decimal_text(mantissa, field.type.scale));
       } else {
         append_uuid(out, values[i].ptr);

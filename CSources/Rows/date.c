@@ -221,14 +221,27 @@ cyc_date cyc_date_parse(cyc_cell cell, uint8_t order) {
   return (cyc_date){.seconds = 86400 * days, .precision = CYC_DATE_DAY, .status = CYC_DATE_VALID};
 }
 
-static cyc_date since_epoch(parser *p) {
-  while (is_digit(peek(p)) && p->date.seconds < 25340230080) {
-    p->date.seconds = p->date.seconds * 10 + (*p->at++ - '0');
-    p->date.status = CYC_DATE_VALID;
-  }
+// `unit` is 'r' for seconds since 2001, or the decimal places of a unit since 1970 as a digit, or 0.
+static cyc_date since_epoch(parser *p, char unit) {
+  const int64_t second = 1000000000;
+  const bool is_negative = take(p, '-');
+  if (!is_digit(peek(p))) return (cyc_date){0};
+  __int128 time = 0;
+  for (int count = 0; count < 22 && is_digit(peek(p)); count++) time = time * 10 + (*p->at++ - '0');
   if (take(p, '.')) fraction(p);
-  p->date.precision = CYC_DATE_SECOND, p->date.zone = CYC_ZONE_Z, p->date.has_t = true;
-  return p->at == p->end ? p->date : (cyc_date){0};
+  time = time * second + p->date.nanoseconds;
+  const int places = is_digit((uint8_t)unit) ? unit - '0' : 0;
+  for (int i = 0; i < places; i++) time /= 10;
+  time = (is_negative ? -time : time) + (unit == 'r' ? 978307200 * second : 0);
+  const int64_t rest = (int64_t)((time % second + second) % second);
+  time = (time - rest) / second;
+  if (p->at != p->end || time < 86400 * first_day(0, 1) || time >= 86400 * first_day(10000, 1)) {
+    return (cyc_date){0};
+  }
+  const int decimals = rest == 0 && places > 0 ? 0 : p->date.decimals + places;
+  return (cyc_date){.seconds = (int64_t)time, .nanoseconds = (uint32_t)rest,
+    .precision = CYC_DATE_SECOND, .decimals = (uint8_t)(decimals > 9 ? 9 : decimals),
+    .zone = CYC_ZONE_Z, .has_t = true, .status = CYC_DATE_VALID};
 }
 
 static bool conversion(parser *p, char letter) {
@@ -254,7 +267,7 @@ static bool conversion(parser *p, char letter) {
 
 cyc_date cyc_date_match(cyc_cell cell, const char *format) {
   parser p = begin(cell);
-  if (strcmp(format, "%s") == 0) return since_epoch(&p);
+  if (strncmp(format, "%s", 2) == 0) return since_epoch(&p, format[2]);
   for (; *format != 0; format++) {
     if (*format == ' ') {
       blanks(&p);

@@ -29,7 +29,7 @@ struct CommandArgumentsTests {
   @Test(
     "what makes no sense is one clear error",
     arguments: [
-      ("grep --inputs a", "unknown option '--inputs'; valid options: --bad-records, "),
+      ("grep --inputs a", "unknown option '--inputs'; valid options: --absent, "),
       ("grep --input --output o", "--input needs a value"), ("grep --output", "--output needs a"),
       ("grep --input a", "--output is required"), ("--input a --output o", "no job name given"),
       (

@@ -69,6 +69,8 @@ struct StoreTests {
       _ = try await client.send("HSET", "text:hash", "field", "nor this")
       var job = JobConfiguration(
         job: "wordcount", inputs: ["redis://\(server)/text:"], output: "redis://\(server)/count:")
+      await #expect { try await run(job) } throws: { "\($0)".contains("not strings") }
+      job.badRecordLimit = 1
       let summary = try await run(job)
       #expect(summary.inputFiles == 16 && summary.outputRecords == 508)
       #expect(try await client.getString("count:all") == "500")

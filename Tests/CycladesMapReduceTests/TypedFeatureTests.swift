@@ -233,6 +233,7 @@ private struct Print<Row: Printed>: TypedJob {
     let rows = words.enumerated().map { "k\($0 % 3),\($1)\n" }
     var job = try configuration("words", "key,word\n" + rows.joined())
     job.splitBytes = 1 << 16
+    job.table.absentProperties = ["note"]
     let summary = try run(Words.self, job)
     #expect(summary.shuffledRecords <= 3 * summary.mapTasks && summary.mapTasks > 1)
     #expect(summary.counters == ["blank words": 30])
@@ -242,10 +243,11 @@ private struct Print<Row: Printed>: TypedJob {
     #expect(try MapReduce.results(of: Words.self, in: job.output).map(\.value) == expected)
   }
 
-  @Test func anOptionalThatNoInputHasGetsAWarning() throws {
+  @Test func anOptionalThatNoInputHasStopsTheJob() throws {
     let (without, with) = ("key,word\na,b\n", #"{"key":"a","word":"b","Note":null}"#)
-    #expect(
-      try run(Words.self, configuration("words", without)).warnings.joined().contains("\"note\""))
+    #expect { try run(Words.self, configuration("words", without)) } throws: {
+      "\($0)".contains("\"note\"")
+    }
     #expect(try run(Words.self, configuration("words", without, with)).warnings == [])
   }
 
@@ -358,8 +360,9 @@ private struct Print<Row: Printed>: TypedJob {
   }
 
   @Test(arguments: [3, 4]) func aCounterThatIsNotListedIsReported(index: Int) throws {
-    let warnings = try run(Twice.self, configuration("twice", "id\n1\n\(index)\n")).warnings
-    #expect(warnings.count == 1 && warnings[0].contains("the index \(index)"))
+    #expect { try run(Twice.self, configuration("twice", "id\n1\n\(index)\n")) } throws: {
+      "\($0)".contains("the index \(index)")
+    }
     #expect { try MapReduce.run(Twice.self, on: [.init(id: index)]) } throws: {
       "\($0)".contains("the index \(index)")
     }
@@ -376,7 +379,7 @@ private struct Print<Row: Printed>: TypedJob {
     let job = try configuration(
       "copy", (["unitPrice"] + days + ["infinity"]).joined(separator: "\n"))
     try run(Copy<Date>.self, job)
-    let texts = (days + ["4001-01-01"]).map { "\"\($0)T00:00:00Z\"" }.joined(separator: ",")
+    let texts = days.map { "\"\($0)T00:00:00Z\"," }.joined() + "\"infinity\""
     #expect(try MapReduce.lines(of: job.output) == [#"{"key":0,"value":[\#(texts)]}"#])
   }
 
@@ -391,16 +394,20 @@ private struct Print<Row: Printed>: TypedJob {
     #expect(try MapReduce.results(of: Copy<Int>.self, in: job.output).map(\.value) == [[2]])
   }
 
-  @Test func twoColumnsForOnePropertyGetAWarning() throws {
-    let summary = try run(Copy<Int>.self, configuration("copy", "unit_price,Unit Price\n1,2\n"))
-    #expect(summary.warnings.joined().contains("of several columns"))
+  @Test func twoColumnsForOnePropertyStopTheJob() {
+    #expect {
+      try run(Copy<Int>.self, configuration("copy", "unit_price,Unit Price\n1,2\n"))
+    } throws: {
+      "\($0)".contains("several columns")
+    }
   }
 
-  @Test func aNestedOptionalThatNoInputHasGetsAWarning() throws {
+  @Test func aNestedOptionalThatNoInputHasStopsTheJob() {
     struct Price: Codable { var cents: Int?, currency: String? }
     let rows = [#"{"unitPrice":{}}"#, #"{"unitPrice":{"cents":1,"curency":"EUR"}}"#]
-    let warnings = try run(Copy<Price>.self, configuration("copy", rows[0], rows[1])).warnings
-    #expect(warnings.count == 1 && warnings[0].contains("\"currency\""))
+    #expect { try run(Copy<Price>.self, configuration("copy", rows[0], rows[1])) } throws: {
+      "\($0)".contains("\"currency\"")
+    }
   }
 
   @Test func aResultThatJSONCannotHoldNamesItsKey() {

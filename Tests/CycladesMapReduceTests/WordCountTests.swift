@@ -20,7 +20,7 @@ struct WordCountTests {
     let folder = try TemporaryFolder()
     #expect(
       try count(["/usr/share/common-licenses"], folder)
-        == coreutilsWordCount("/usr/share/common-licenses/*"))
+        == coreutilsWordCount(licenceFiles))
   }
 
   @Test("odd text is counted as coreutils count it", arguments: OddText.all)
@@ -77,7 +77,7 @@ struct WordCountTests {
     #expect(
       try outputLines(folder.file("out"))
         == shell(
-          "grep -a -h -F -- '\(pattern)' /usr/share/common-licenses/* | sort | uniq -c"
+          "grep -a -h -F -- '\(pattern)' \(licenceFiles) | sort | uniq -c"
             + " | sed -E 's/^ *([0-9]+) (.*)$/\\2\\t\\1/' | sort"))
   }
 

@@ -178,7 +178,7 @@ struct CommandTests {
     let text = String(decoding: output, as: UTF8.self)
     #expect(text.hasPrefix("{\"job\":\"wordcount\"") && text.hasSuffix("}\n0\n"))
     #expect(
-      try outputLines(folder.file("out")) == coreutilsWordCount("/usr/share/common-licenses/*"))
+      try outputLines(folder.file("out")) == coreutilsWordCount(licenceFiles))
   }
 
   @Test("lines are generated and sorted")

@@ -122,7 +122,7 @@ class InputTest(JobTest):
             self.assertIn("cancelled", job.log.read_text())
 
     def test_encodings_and_line_ends(self):
-        for encoding in ("utf-8-sig", "utf-16", "utf-16-be", "utf-32"):
+        for encoding in ("utf-8-sig", "utf-16", "utf-32"):
             for end in ("\n", "\r\n", "\r"):
                 with self.subTest(encoding=encoding, end=end):
                     data = LOG.replace("\n", end).encode(encoding)
@@ -133,10 +133,12 @@ class InputTest(JobTest):
             self.on("да\n".encode("koi8-r"), "wordcount --encoding koi8-r"), "да\t1\n"
         )
         self.assertEqual(self.on("Hue", "wordcount --encoding cp1258"), "Hue\t1\n")
+        self.refuses(LOG.encode("utf-16-be"), "grep disk", "--encoding")
+        self.assertEqual(self.on(LOG.encode("utf-16-be"), "grep disk --encoding utf-16be"), "disk füll\t50\n")
         self.refuses(LOG, "wordcount --encoding nonesuch", "unknown encoding")
 
     def test_word_count_takes_any_bytes(self):
-        for word in (b"\xff\xfe\x80", b"x^2+y^2=z^2", b"PAR1", b"BZh", b"\0\1"):
+        for word in (b"\xfe\xfe\x80", b"x^2+y^2=z^2", b"PAR1", b"BZh", b"\0\1"):
             self.assertEqual(
                 self.on(word + b"\n", "wordcount --workers 0").encode(
                     errors="surrogateescape"

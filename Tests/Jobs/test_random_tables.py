@@ -80,7 +80,7 @@ class Table:
             last = missing if amount is None else [f"{amount:,}".translate(marks)]
             writer.writerow([key, "1,5".translate(marks), f"{day:{self.dates}}", *last])
         return text.getvalue().encode(
-            noise.choice(["utf-8", "utf-8-sig", "utf-16", "cp1252"])
+            noise.choice(["utf-8", "utf-8-sig", "utf-16", "utf-32"])
         )
 
 
@@ -135,6 +135,7 @@ class RandomTableTest(JobTest):
         flags = {} if table.is_decided else dates | {"--decimal": mark}
         if table.has_comma and table.separator in ",|":
             flags["--decimal"] = mark
+        flags["--short-rows"] = "fill"
         expected = summary(table.rows)
         self.assertEqual(
             typed(self.settle(f"{SUMMARY} --input {seed} --output -", flags)), expected

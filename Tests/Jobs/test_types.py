@@ -64,8 +64,7 @@ class TypeTest(JobTest):
         self.refuses(parts, "groupby --where part=12000", "line 2", "--type")
         self.refuses("ends\n12/2023\n", "groupby --where ends>=01/2024", "--type")
         self.refuses("opens\n13:00:00\n", "groupby --where opens<=13:00", "--type")
-        self.on("v\n10\n9\n", "sort --by v")
-        self.assertIn('warning: column "v" has numbers', self.errors)
+        self.check(("v\n10\n9\n", "sort --by v", "9 | 10"), ("v\n10\n9\n", "sort --by v --type v=text", "10 | 9"))
 
     def test_amounts_after_the_first_and_a_dated_footnote(self):
         footed = "k,v\na,1\nb,2\nTotal,3\nExported Jan 5, 2024\n"
@@ -157,7 +156,7 @@ class TypeTest(JobTest):
     def test_ordinary_input(self):
         late = '{"a":1}\n' * MANY + '{"a":2,"b":{"c":3}}\n'
         self.check(
-            ("k,v,w\na,1\nb,2,3\n", "sort --by k", "a,1, | b,2,3"),
+            ("k,v,w\na,1\nb,2,3\n", "sort --by k --short-rows fill", "a,1, | b,2,3"),
             ('\ufeffkey,v\na,1\n\ufeff"Key","V"\nb,2\n', "groupby --sum v", "3"),
             ("# t x\n1 2\n3 4\n", "groupby --sum t", "4"),
             ("v\na|b\na\n", "groupby --by v", "a,1 | a|b,1"),
@@ -220,7 +219,8 @@ class TypeTest(JobTest):
         self.write("a", "id,x\n1,a\n2,b\nNULL,c\n")
         self.write("b", "id,y\n1,d\n2.0,e\nNULL,f\n")
         command = "join --left a --right b --on id --output -"
-        self.assertEqual(self.job(command), "id,x,y\n1,a,d\n")
+        self.assertEqual(self.job(command), "id,x,y\n1,a,d\n2,b,e\n")
+        self.assertEqual(self.job(command + " --type id=text"), "id,x,y\n1,a,d\n")
         self.assertIn('warning: the left key "2" and the right key "2.0"', self.errors)
         self.assertEqual(
             self.job(command + " --type id=number"), "id,x,y\n1,a,d\n2,b,e\n"

@@ -72,6 +72,7 @@ typedef struct {
 #define CYC_KEEP_NULLS 1u    // JSON's null is not an empty string
 #define CYC_KEEP_LITERALS 2u // JSON's 7 is not "7"
 #define CYC_EMPTY_IS_NULL 4u
+#define CYC_BARE_IS_NULL 8u // an empty cell without quotes
 cyc_column cyc_parse_text(cyc_batch *batch, cyc_cells cells, uint32_t options);
 cyc_column cyc_parse_booleans(cyc_batch *batch, cyc_cells cells);
 
@@ -204,6 +205,8 @@ void cyc_bytes_free(cyc_bytes *buffer);
 // Where this thread keeps the address of its running task's counters. Swift has no thread-local
 // variables.
 intptr_t **cyc_task_counters(void);
+// The same for the task's time zone.
+void **cyc_task_zone(void);
 
 // The packed rows of the next batch of output.
 typedef struct {
@@ -237,6 +240,7 @@ typedef struct {
   uint8_t separator; // 0 for JSON
   bool is_alone;     // whether the table has no other column
   bool is_doubtful;  // whether to quote 1.200
+  bool quotes_empty; // whether empty text is "", unlike null
   // If set, text that a spreadsheet would take for a formula is escaped, unless it is a number.
   bool (*is_number)(const uint8_t *text, uint32_t length);
   const uint8_t *prefix; // what precedes the cell, with slack

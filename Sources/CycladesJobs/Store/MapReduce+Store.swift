@@ -79,7 +79,7 @@ extension MapReduce {
         of: place, for: format, isTable: jobs.readsTables(configuration.job), in: folder,
         logger: logger
       )
-      .take(cancellation)
+      .take(cancellation, skippedMax: configuration.badRecordLimit)
     }
     configuration.inputs = inputs
     guard let target else { return try await run(configuration) }

@@ -46,7 +46,9 @@ struct StoreSnapshot {
   }
 
   /// Copies the keys and returns the paths of the files.
-  func take(_ cancellation: JobCancellation) async throws -> [String] {
+  ///
+  /// - Parameter skippedMax: How many keys may be left out because they are not strings.
+  func take(_ cancellation: JobCancellation, skippedMax: Int = 0) async throws -> [String] {
     do {
       let cluster = try await connect()
       return try await withReactors(logger: logger) { reactors in
@@ -67,6 +69,12 @@ struct StoreSnapshot {
         try await checkFinished(cluster.report, on: reactors.next(), cancellation)
         guard keys.all > 0 else {
           throw MapReduceError(.input, "input '\(place)' has no keys; check the prefix")
+        }
+        guard keys.others <= skippedMax else {
+          throw MapReduceError(
+            .input,
+            "input '\(place)' has \(keys.others) keys that are not strings; narrow the prefix, or skip "
+              + "them with --bad-records \(keys.others)")
         }
         if keys.others > 0 {
           logger.warning(

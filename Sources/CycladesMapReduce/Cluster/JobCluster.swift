@@ -166,12 +166,13 @@ extension MapReduce {
       let id = job.jobLogID(build: build, exactly: true)
       return try job.withOutput(jobLogID: id, logger: logger) { folder in
         let reactor = try Reactor(reactorConfiguration, logger: logger)
-        let finished = try withoutActuallyEscaping(progress) { progress in
+        var finished = try withoutActuallyEscaping(progress) { progress in
           let run = try ClusterDriver(
             job, id: id, build: build, folder: folder, nodes: cluster.nodes,
             cancellation: cancellation, on: reactor, report: progress)
           return try run.run(listen: cluster.listen)
         }
+        try finished.summary.checkFindings()
         try folder.complete(
           job: job.setup.name, arguments: job.setup.arguments, parts: finished.parts,
           badRecords: finished.badRecords)

@@ -6,7 +6,7 @@ internal import CCycladesColumns
   var type: StoredType
 
   /// `CYC_FOREVER`, which Swift cannot import.
-  private static let forever: Int128 = 1 << 120
+  static let forever: Int128 = 1 << 120
 
   init(_ raw: cyc_column, _ type: StoredType) {
     unsafe self.raw = raw

@@ -12,7 +12,7 @@ public struct JobConfiguration: Sendable {
   public var inputs: [String]
   /// For a job with a ``TypedJob/SecondRow``, the index in ``inputs`` where that table begins.
   public var secondTableStart: Int?
-  /// The encoding of the input, by its name in iconv. The default, nil, detects it.
+  /// The encoding of the input, by its name in iconv. Nil is UTF-8, or what a byte order mark says.
   public var encoding: String?
   /// How a job that reads tables reads them. Whatever is not set is detected.
   public var table = TableOptions()

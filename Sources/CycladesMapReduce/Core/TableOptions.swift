@@ -20,7 +20,7 @@ public struct TableOptions: Codable, Hashable, Sendable {
     case off
   }
 
-  /// What to do with a last row that is labelled as a total.
+  /// What to do with a row that is labelled as a total.
   public enum Totals: String, Codable, Sendable, CaseIterable {
     /// Read it as data.
     case keep
@@ -52,13 +52,15 @@ public struct TableOptions: Codable, Hashable, Sendable {
   public var missing = ["NA", "N/A", "#N/A", "null", "NaN", "\\N"]
   /// Whether cells keep the blanks around them, and are not normalised to Unicode NFC.
   public var isVerbatim = false
-  /// What to do with short rows. If nil, they are filled with a warning, unless they look like a
-  /// footer or a truncated file, or the job skips bad records.
+  /// What to do with short rows. If nil, they are bad records.
   public var shortRows: ShortRows?
   /// The types of columns, by name or by number from 1.
   public var types: [String: ColumnType]?
   /// The time zone for calendar groups and for times without an offset, such as `Europe/Rome`.
   public var timeZone: String?
+
+  /// The optional properties of a typed job's row for which the input need not have a column.
+  public var absentProperties: [String] = []
 
   /// Makes options that detect everything.
   public init() {}
@@ -68,6 +70,10 @@ public struct TableOptions: Codable, Hashable, Sendable {
       throw MapReduceError(.usage, "the separator must be ASCII, and no quote or line end")
     }
     for case .date(let format?) in (types ?? [:]).values { _ = try DateFormat(format) }
+    for case .duration(let unit) in (types ?? [:]).values where ColumnType.units[unit] == nil {
+      throw MapReduceError(
+        .usage, "--type: give a duration's unit, as in duration:ms; or s, us, ns")
+    }
     if let timeZone { _ = try Zone(timeZone) }
     guard titleLines ?? 0 >= 0 else {
       throw MapReduceError(.usage, "the number of title lines must not be negative")

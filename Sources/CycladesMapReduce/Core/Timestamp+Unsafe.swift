@@ -32,6 +32,11 @@ struct DateFormat {
       self.order = order
       return
     }
+    // See `since_epoch` in date.c.
+    if let unit = text == "2001" ? "r" : TableOptions.ColumnType.units[text].map(String.init) {
+      pattern = Array(("%s" + unit).utf8CString)
+      return
+    }
     var format = text.replacing("%F", with: "%Y-%m-%d").replacing("%T", with: "%H:%M:%S")
       .replacing("%-", with: "%").replacing("%:z", with: "%z")
     if !format.contains("%") {
@@ -49,8 +54,8 @@ struct DateFormat {
     else {
       throw MapReduceError(
         .usage,
-        "--type: invalid date format '\(text)'; use dmy, mdy, %s, or a pattern with %Y or %y and "
-          + "any of %m %b %d %a %H %I %M %S %f %p %z")
+        "--type: invalid date format '\(text)'; use dmy, mdy, s, ms, us, ns, 2001, or a pattern "
+          + "with %Y or %y and any of %m %b %d %a %H %I %M %S %f %p %z")
     }
     pattern = Array(format.utf8CString)
   }

@@ -17,5 +17,8 @@ internal import CCycladesRows
 
   deinit { unsafe cyc_zone_close(raw) }
 
+  /// Seconds east of UTC.
+  func offset(at seconds: Int64) -> Int { unsafe Int(cyc_zone_offset(raw, seconds)) }
+
   func instant(ofLocal seconds: Int64) -> Int64 { unsafe cyc_zone_instant(raw, seconds) }
 }

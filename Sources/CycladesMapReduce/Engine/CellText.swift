@@ -3,19 +3,6 @@ internal import CycladesReplication
 
 /// The conversions that make equal text have equal bytes.
 enum CellText {
-  /// Nil if the bytes are unlikely to be Windows-1252: Western words do not have four accented
-  /// letters in a row, but words in Cyrillic or CJK encodings do.
-  static func fromWindows1252(_ bytes: [UInt8]) -> [UInt8]? {
-    var (text, run) = ([UInt8](), 0)
-    for byte in bytes {
-      let character = TranscodedStream.windows1252[Int(byte)]
-      run = byte > 127 && byte != 0xA0 ? run + 1 : 0
-      guard run < 4, !character.isEmpty else { return nil }
-      text += character
-    }
-    return text
-  }
-
   /// Unicode NFC.
   static func composed(_ bytes: [UInt8]) -> [UInt8] {
     var text: [UInt8] = []
@@ -24,10 +11,7 @@ enum CellText {
   }
 
   /// A cell of a header.
-  static func name(_ bytes: [UInt8]) -> String {
-    let isUTF8 = String(validating: bytes, as: UTF8.self) != nil
-    return composed(isUTF8 ? bytes : fromWindows1252(bytes) ?? bytes).text.trimmed
-  }
+  static func name(_ bytes: [UInt8]) -> String { composed(bytes).text.trimmed }
 
   static func isNumber(_ cell: [UInt8]) -> Bool {
     (BigDecimal(cell) ?? BigDecimal(cell, mark: .comma)) != nil
@@ -36,7 +20,8 @@ enum CellText {
   static func boolean(_ text: String) -> Bool? { booleans[text.lowercased()] }
 
   private static let booleans = [
-    "true": true, "yes": true, "1": true, "false": false, "no": false, "0": false,
+    "true": true, "t": true, "yes": true, "y": true, "1": true,
+    "false": false, "f": false, "no": false, "n": false, "0": false,
   ]
 
   static func isNumberOrAmount(_ cell: [UInt8]) -> Bool { isNumber(cell) || Amount(cell) != nil }

@@ -36,20 +36,24 @@ struct ColumnNames {
       ?? folded[Self.fold(name)].flatMap { $0.count == 1 ? $0[0] : nil }
   }
 
-  /// The name of a Swift property's column, whatever its blanks, hyphens and underscores.
-  func name(ofProperty property: String) -> String? {
-    if let index = index(of: property) { return all[index] }
-    let wanted = Self.letters(property)
-    return all.first { Self.letters($0) == wanted }
-  }
+  /// The name of a Swift property's column, whatever its blanks, hyphens, underscores and points.
+  func name(ofProperty property: String) -> String? { names(ofProperty: property).first }
 
   /// Whether a property has no column of its own spelling, and several of others.
-  func isAmbiguous(property: String) -> Bool {
-    let wanted = Self.letters(property)
-    return index(of: property) == nil && all.count { Self.letters($0) == wanted } > 1
+  func isAmbiguous(property: String) -> Bool { names(ofProperty: property).count > 1 }
+
+  private func names(ofProperty property: String) -> [String] {
+    if let index = index(of: property) { return [all[index]] }
+    let (wanted, isPath) = (Self.letters(property), property.contains("."))
+    let matches = all.filter { Self.letters($0) == wanted }
+    // R writes a point for a blank, but `user.id` is also the member of a struct.
+    let alike = matches.filter { $0.contains(".") == isPath }
+    return alike.isEmpty && !isPath ? matches : alike
   }
 
-  static func letters(_ name: String) -> String { name.lowercased().filter { !" _-".contains($0) } }
+  static func letters(_ name: String) -> String {
+    name.lowercased().filter { !" _-.".contains($0) }
+  }
 
   /// The first names, for a message.
   var listed: String {

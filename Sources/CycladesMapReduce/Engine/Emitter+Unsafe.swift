@@ -16,6 +16,7 @@
   public let path: String
   @usableFromInline let drain: (Int) -> Void
   @usableFromInline var count = 0
+  @usableFromInline var drainedCount = 0
   @usableFromInline var keyBytes: ByteWriter
   @usableFromInline var valueBytes: ByteWriter
 
@@ -58,12 +59,13 @@
 
   /// Adds to a counter of the job.
   @inlinable public mutating func count(_ counter: JobCounter, by amount: Int = 1) {
-    unsafe counters[counter.index] &+= amount
+    unsafe counter.add(amount, to: counters)
   }
 
   /// Drains the buffered pairs. Returns true if a key or value was too large for the buffer.
   @inlinable @discardableResult mutating func flush() -> Bool {
     if count > 0 { drain(count) }
+    drainedCount &+= count
     count = 0
     keyBytes.removeAll()
     valueBytes.removeAll()

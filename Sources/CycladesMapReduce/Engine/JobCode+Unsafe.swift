@@ -231,8 +231,11 @@
     if work.hasSkips, try work.skipIfKnownBad(record, at: unsafe record.distance(from: window)) {
       return
     }
+    let before = emitter.drainedCount &+ emitter.count
     do { try job.map(record, into: &emitter) } catch {
-      try work.recordFailed(error, record, at: unsafe record.distance(from: window))
+      try work.recordFailed(
+        work.failure(error, hasEmitted: emitter.drainedCount &+ emitter.count != before), record,
+        at: unsafe record.distance(from: window))
     }
   }
   var isOpen = false

@@ -122,12 +122,15 @@ public struct JobCounter: Sendable, Hashable {
   public let index: Int
   /// The name shown in the job's summary.
   public let name: String
+  /// Tells it from another counter with its index, within one process.
+  @usableFromInline let tag: Int
 
   /// Makes a counter.
   public init(_ index: Int, _ name: String) {
     precondition((0..<JobCounter.limit).contains(index), "a job has at most 16 counters")
     self.index = index
     self.name = name
+    tag = name.hashValue | 1
   }
 
   /// The maximum number of counters per job.

@@ -7,6 +7,7 @@ final class MapTask {
   let ignoresOrder: Bool
   private let work: MapWork
   private let mapper: any SplitMapper
+  private let listedCounters: [JobCounter]
 
   /// Prepares an attempt. `skips` are the records that crashed earlier attempts. `reportsCrashes`
   /// enables tracking the current record for a `CrashReport`.
@@ -15,6 +16,7 @@ final class MapTask {
     files: any FileSource = LocalFiles(), store: (any PartStore)? = nil,
     skips: [BadRecord] = [], reportsCrashes: Bool = false
   ) throws {
+    listedCounters = code.counters
     let task = try code.makeTask(setup.naming(name))
     ignoresOrder = code.ignoresOrder || task.ignoresOrder
     // Tables give many short runs, and a merge holds a block of each.
@@ -56,7 +58,11 @@ final class MapTask {
   var badRecords: [BadRecord] { work.badRecords }
 
   /// Maps one window. Returns false at the end of the split. May throw `InputNotReady`.
-  func step() throws -> Bool { try mapper.step() }
+  func step() throws -> Bool {
+    let hasMore = try mapper.step()
+    try work.memory.checkCounters(listedCounters)
+    return hasMore
+  }
 
   /// Continues the same task with another split.
   func go(on split: InputSplit, index: Int) {
@@ -67,6 +73,7 @@ final class MapTask {
   /// Seals the output; called once, after the last step.
   func finish() throws -> MapReport {
     try mapper.finish()
+    try work.memory.checkCounters(listedCounters)
     try work.flush()
     var counters = work.counters
     counters.named = work.memory.namedCounters
@@ -93,7 +100,7 @@ struct JobSetup: Hashable, Sendable {
   var store: [UInt8] = []
   /// Whether blocks are compressed on their way between workers.
   var packsShuffle = false
-  /// The encoding of the input, or nil to detect it.
+  /// See `JobConfiguration.encoding`.
   var encoding: String?
   /// The tables that the job reads, with their columns resolved.
   var tables: [TableRequest] = []

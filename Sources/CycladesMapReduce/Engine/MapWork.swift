@@ -84,6 +84,20 @@
     try recordFailed(error, at: position, byteCount: record.byteCount, reason: "\(error)")
   }
 
+  /// Whether a bad record leaves the task running.
+  @usableFromInline var skipsBadRecords: Bool { badRecordLimit > 0 }
+
+  /// The pairs of an `Emitter` cannot be taken back, so a record that has emitted any cannot be skipped.
+  @usableFromInline func failure(_ error: any Error, hasEmitted: Bool) -> any Error {
+    guard hasEmitted, skipsBadRecords, (error as? MapReduceError)?.code != .unproven else {
+      return error
+    }
+    return MapReduceError(
+      .input,
+      "map has thrown after it emitted pairs, so the record cannot be skipped; check it first",
+      cause: error)
+  }
+
   /// Like `recordFailed`, for a row of a table. The list of bad records gets its text as well.
   func rowFailed(_ error: any Error, _ row: RawSpan, at position: InputPosition) throws {
     let line = position.line.map { "line \($0): " } ?? position.row.map { "row \($0): " } ?? ""

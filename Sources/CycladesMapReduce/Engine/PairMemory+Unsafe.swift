@@ -11,7 +11,7 @@
   @usableFromInline let keys: UnsafeMutablePointer<UnsafePointer<UInt8>?>
   @usableFromInline let lengths: UnsafeMutablePointer<UInt32>
   @usableFromInline let valueLengths: UnsafeMutablePointer<UInt32>
-  /// The job's own counters for the running task.
+  /// The job's own counters for the running task, and then their tags; see `JobCounter.add`.
   @usableFromInline let counters: UnsafeMutablePointer<Int>
   /// Where the table keeps the value of each key of the batch.
   @usableFromInline let places: UnsafeMutablePointer<UnsafeMutablePointer<UInt64>?>
@@ -22,6 +22,8 @@
 
   /// The counters that the running task's commands have reported.
   var namedCounters: [String: Int] = [:]
+  /// Those that are among them.
+  var findings: Set<Finding> = []
 
   init() throws {
     keyRegion = try Region(scratchReserving: PairMemory.limit)
@@ -36,8 +38,8 @@
     unsafe places.initialize(repeating: nil, count: PairMemory.capacity)
     unsafe record = .allocate(capacity: 1)
     unsafe record.initialize(to: nil)
-    unsafe counters = .allocate(capacity: JobCounter.limit)
-    unsafe counters.initialize(repeating: 0, count: JobCounter.limit)
+    unsafe counters = .allocate(capacity: 2 * JobCounter.limit)
+    unsafe counters.initialize(repeating: 0, count: 2 * JobCounter.limit)
   }
 
   deinit {
@@ -49,28 +51,36 @@
     unsafe record.deallocate()
   }
 
-  func count(_ index: Int, _ amount: Int) { unsafe counters[index] &+= amount }
+  func count(_ counter: JobCounter, _ amount: Int) { unsafe counter.add(amount, to: counters) }
 
   /// Reports a warning to the user, among the named counters.
   func warn(_ text: String) {
-    guard namedCounters.values.count(where: { $0 < Self.refutation }) < 8 else { return }
+    guard namedCounters.keys.count(where: { $0.hasPrefix(JobSummary.warningPrefix) }) < 8 else {
+      return
+    }
     namedCounters[JobSummary.warningPrefix + text] = 1
   }
 
-  /// What a task adds to the counter of a warning to withdraw it.
-  static let refutation = 1 << 32
-
-  /// Reports a warning that holds only if no task refutes it.
-  func suspect(_ text: String, isRefuted: Bool) {
-    let name = JobSummary.warningPrefix + text
-    namedCounters[name] = max(namedCounters[name] ?? 1, isRefuted ? Self.refutation : 1)
+  /// Throws if the task has added to a counter that the job does not list.
+  func checkCounters(_ listed: [JobCounter]) throws {
+    for index in 0..<JobCounter.limit {
+      let tags = unsafe counters[JobCounter.limit + index]
+      guard tags != 0, !listed.contains(where: { $0.index == index && $0.tag == tags }) else {
+        continue
+      }
+      throw MapReduceError(
+        .usage,
+        "the job increments a counter with the index \(index) that is not in its `counters`; list it "
+          + "there, with an index of its own")
+    }
   }
 
   /// Returns the job's counters and resets them to zero.
   func takeCounters() -> [Int] {
     let taken = unsafe Array(UnsafeBufferPointer(start: counters, count: JobCounter.limit))
-    unsafe counters.update(repeating: 0, count: JobCounter.limit)
+    unsafe counters.update(repeating: 0, count: 2 * JobCounter.limit)
     namedCounters = [:]
+    findings = []
     return taken
   }
 

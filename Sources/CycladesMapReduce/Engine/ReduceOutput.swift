@@ -114,7 +114,7 @@ public struct ReduceOutput: ~Copyable {
 
   /// Adds to a counter of the job.
   public mutating func count(_ counter: JobCounter, by amount: Int = 1) {
-    memory.count(counter.index, amount)
+    memory.count(counter, amount)
   }
 
   /// Writes one record whose key is written straight from its bytes.

@@ -38,6 +38,8 @@ final class ReduceTask {
   private var heldBytes = 0
   private var lastRun: (map: Int, run: Int)?
 
+  private let listedCounters: [JobCounter]
+
   private struct Run {
     var blocks: [StoredBlock]
     /// The memory that the run holds: all its blocks, or one block if it is on disk.
@@ -54,6 +56,7 @@ final class ReduceTask {
     self.memory = memory
     let task = try code.makeTask(setup)
     self.code = task
+    listedCounters = code.counters
     rows = setup.tableOutput.map { RowWriter($0, columns: task.columns) }
     self.setup = setup
     valueBytes = code.valueWords * 8
@@ -243,6 +246,7 @@ final class ReduceTask {
 
   /// Finishes the part. Call it once, after the last step.
   func finish(_ file: PartWriter) throws -> PartInfo {
+    try memory.pairs.checkCounters(listedCounters)
     let named = memory.pairs.namedCounters
     return try file.finish(counters: memory.pairs.takeCounters(), named: named)
   }

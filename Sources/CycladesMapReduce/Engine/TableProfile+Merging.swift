@@ -81,6 +81,11 @@ extension ColumnProfile {
     shortest = min(shortest, later.shortest)
     currency = currency ?? later.currency
     hasColumnName = hasColumnName || later.hasColumnName
+    hasBareEmpty = hasBareEmpty || later.hasBareEmpty
+    hasZeroFraction = hasZeroFraction || later.hasZeroFraction
+    hasFraction = hasFraction || later.hasFraction
+    hasPaddedFraction = hasPaddedFraction || later.hasPaddedFraction
+    leastScale = min(leastScale, later.leastScale)
     hasPadded = hasPadded || later.hasPadded
     hasBareExponent = hasBareExponent || later.hasBareExponent
     hasStrings = hasStrings || later.hasStrings

@@ -58,6 +58,9 @@ struct ColumnProfile: Codable, Hashable, Sendable {
   /// Whether a cell is the name of a column that `--where` may mean.
   var hasColumnName = false
 
+  /// Whether a cell of separated values is empty and has no quotes.
+  var hasBareEmpty = false
+
   // Numbers.
   var wholeDigits = 0
   var scale = 0
@@ -67,6 +70,12 @@ struct ColumnProfile: Codable, Hashable, Sendable {
   var hasStrings = false
   var hasFloats = false
   var hasLong = false
+  /// Whether one is like 12.0, like 1.5, and like 1.50.
+  var hasZeroFraction = false
+  var hasFraction = false
+  var hasPaddedFraction = false
+  /// The fewest decimals of those with a fraction.
+  var leastScale = Int.max
   /// Whether one is like 12E3.
   var hasBareExponent = false
   var shortest = Int.max
@@ -96,6 +105,12 @@ struct ColumnProfile: Codable, Hashable, Sendable {
   var mayRound = false
   /// Whether some file stores no type, or one that only `--type` reconciles with the others.
   var isMixed = false
+
+  /// No program writes both 1.1 and 1.10 as numbers.
+  var mayBeVersions: Bool { hasPaddedFraction && leastScale < scale }
+
+  /// Whether all are integers, and some are written as 12.0, as pandas does in a column with a gap.
+  var hasIntegersAsFloats: Bool { hasZeroFraction && !hasFraction && numbers == values }
 
   /// What most cells are; nil if all are missing.
   var kind: ColumnKind? {

@@ -19,6 +19,8 @@ struct TableRequest: Codable, Hashable, Sendable {
   /// With `Extra.own`: the properties of a typed row, if they are known. Only their columns are read.
   var properties: [String]?
 
+  /// The column of each in a file without a header, from 0, if the row's keys have numbers.
+  var positions: [Int]?
   /// Whether the table is the binary rows of a typed job's previous round.
   var isBinary = false
 
@@ -42,7 +44,6 @@ struct TableRequest: Codable, Hashable, Sendable {
   var output = TableOutput(.csv)
   /// Whether the first file names its columns.
   var hasNames: Bool?
-  var isUnicode = false
   var options = TableOptions()
   /// Whether tasks refuse stored dates that text cannot hold.
   var checksDates = false

@@ -6,6 +6,8 @@ enum FileKind: Equatable {
   case archive(ArchiveFormat)
   /// UTF-16 or UTF-32, by its name in iconv.
   case wideText(String)
+  /// An array of JSON objects, which only the jobs on tables take apart.
+  case jsonArray
   /// A format that jobs cannot read, and how to convert it.
   case unreadable(String, recipe: String)
 
@@ -80,21 +82,12 @@ enum FileKind: Equatable {
     return Int(digits, radix: 8) == sum
   }
 
-  /// Word count takes any bytes, so a byte order mark alone does not make them UTF-16.
+  /// What a byte order mark says. That of UTF-32LE begins with that of UTF-16LE.
   private static func wideEncoding(_ head: [UInt8]) -> String? {
-    guard head.count % 2 == 0, head.count == 2 || head.prefix(2048).contains(0) else { return nil }
-    if head.starts(with: [0xFF, 0xFE, 0, 0]) { return "UTF-32LE" }
-    if head.starts(with: [0, 0, 0xFE, 0xFF]) { return "UTF-32BE" }
-    for (name, low) in [("UTF-16LE", 0), ("UTF-16BE", 1)] {
-      let units = (0..<min(head.count / 2, 1024)).map { (unit: Int) -> Int in
-        let start = 2 * unit
-        let high = Int(head[start + 1 - low])
-        return high << 8 | Int(head[start + low])
-      }
-      let ascii = units.count { (32..<127).contains($0) || (9...13).contains($0) }
-      if units[0] == 0xFEFF, ascii > 0 || units.count == 1 { return name }
-      if ascii >= 4, ascii * 2 > units.count, !units.contains(0) { return name }
-    }
-    return nil
+    let marks: KeyValuePairs<String, [UInt8]> = [
+      "UTF-32LE": [0xFF, 0xFE, 0, 0], "UTF-32BE": [0, 0, 0xFE, 0xFF], "UTF-16LE": [0xFF, 0xFE],
+      "UTF-16BE": [0xFE, 0xFF],
+    ]
+    return marks.first { head.starts(with: $0.value) }?.key
   }
 }

@@ -1,7 +1,7 @@
 /// What a task needs to read input.
 struct InputAccess {
   var files: any FileSource = LocalFiles()
-  /// The encoding of all text by its name in iconv, or nil to detect it.
+  /// The encoding of all text by its name in iconv. Nil is UTF-8, or what a byte order mark says.
   var encoding: String?
   /// Where an archive is copied to if it cannot be read in place.
   var spillFolder = Files.temporaryFolder
@@ -85,8 +85,9 @@ final class InputDecoder {
   private func kind(of layer: Layer) -> FileKind {
     let named = layer.depth == 0 ? InputCoding(path: layer.name) : .plain
     guard isText else { return named == .plain ? .text : .compressed(named) }
-    guard layer.encoding == nil else { return .text }
     let head = layer.stream.head
+    let text: FileKind = access.readsTables && JSONArrayStream.begins(head) ? .jsonArray : .text
+    guard layer.encoding == nil else { return text }
     let kind = FileKind(head)
     guard kind == .text else { return kind }
     // A damaged or empty download must not pass for text.
@@ -98,7 +99,7 @@ final class InputDecoder {
     }
     guard let encoding = access.encoding, !TranscodedStream.isUTF8(encoding),
       !head.starts(with: Self.byteOrderMark)
-    else { return .text }
+    else { return text }
     return .wideText(encoding)
   }
 
@@ -112,6 +113,16 @@ final class InputDecoder {
       layer = nil
       let head = current.stream.head
       if OutputLayout.isManifest(current.name, head) { return nil }
+      // ASCII in UTF-16 is valid UTF-8, in which no job would find a word.
+      let start = head.prefix(16)
+      if isText, access.encoding == nil, current.encoding == nil, start.count >= 8,
+        start.count(where: { $0 == 0 }) == start.count / 2, !start.contains([0, 0])
+      {
+        throw MapReduceError(
+          .input,
+          "input '\(name)' has a zero in every other byte; name its encoding, as in --encoding utf-16le"
+        )
+      }
       return InputMember(
         name: current.name, stream: current.stream, isStored: current.depth == 0,
         encoding: current.encoding, start: head.starts(with: Self.byteOrderMark) ? 3 : 0)
@@ -136,6 +147,9 @@ final class InputDecoder {
     case .wideText(let encoding):
       layer = try inner(TranscodedStream(current.stream, from: encoding, name: name), of: current)
       layer?.encoding = encoding
+    case .jsonArray:
+      layer = try inner(JSONArrayStream(current.stream, name: name), of: current)
+      layer?.encoding = current.encoding ?? "UTF-8"
     case .archive(let format):
       var (source, size): (any InputStream, Int) = (current.stream, segment.fileByteCount)
       // A zip file's directory is at its end.

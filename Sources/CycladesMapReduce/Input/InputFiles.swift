@@ -1,14 +1,17 @@
 /// Expands input paths to files.
 ///
 /// A path is a file, a folder (all regular files below it, in byte order of their paths) or a
-/// `PathPattern`, here or on S3. The order of the paths is preserved. Links are followed, a file
-/// that is reached twice is read twice, and a link cycle is an error.
+/// `PathPattern`, here or on S3. The order of the paths is preserved. Links are followed, and a link
+/// cycle is an error. A file that is reached twice is read once, unless one path is given twice.
 ///
 /// In folders and glob matches, job manifests and names that begin with `.` or `_` are skipped, as
 /// in Hadoop and Spark. The output of a finished job can thus be the input of another. The output
 /// of a running or unfinished job is rejected, and so is a `LakeTable`.
 enum InputFiles {
-  static func find(_ paths: [String], filter: FolderFilter? = nil) throws -> [InputFile] {
+  /// - Parameter tables: The indexes of each table's paths. Two tables may have the same file.
+  static func find(_ paths: [String], tables: [Range<Int>] = [], filter: FolderFilter? = nil) throws
+    -> [InputFile]
+  {
     let files = try paths.enumerated().flatMap { source, path in
       var found = try find(path, filter)
       // One file tells the columns of a table without matching rows.
@@ -20,7 +23,31 @@ enum InputFiles {
       }
     }
     try LakeTable.check(files, from: paths)
-    return files
+    var counts: [String: Int] = [:]
+    let repeats = paths.indices.map { source in
+      let name = "\(tables.firstIndex { $0.contains(source) } ?? 0) \(paths[source])"
+      counts[name, default: 0] += 1
+      return [tables.firstIndex { $0.contains(source) } ?? 0, counts[name, default: 0]]
+    }
+    var seen = Set<Reading>()
+    return files.filter {
+      $0.identity.file == 0 || S3Path($0.path) != nil
+        || seen.insert(Reading($0, pass: repeats[$0.source])).inserted
+    }
+  }
+
+  /// Equal for the names under which a file gives the same rows.
+  private struct Reading: Hashable {
+    let identity: FileIdentity
+    let folders: [Substring]
+    /// The table, and how often it has been given the path.
+    let pass: [Int]
+
+    init(_ file: InputFile, pass: [Int]) {
+      identity = file.identity
+      folders = file.path.split(separator: "/").dropLast().filter { $0.contains("=") }
+      self.pass = pass
+    }
   }
 
   private static func find(_ path: String, _ filter: FolderFilter?) throws -> [InputFile] {

@@ -24,12 +24,6 @@ import Glibc
     ["utf-8", "utf8", "utf-8-sig"].contains(encoding.lowercased())
   }
 
-  /// The UTF-8 of each byte of Windows-1252; empty for the five that it leaves undefined.
-  static let windows1252: [[UInt8]] = {
-    let converter = try? Converter("WINDOWS-1252")
-    return (UInt8.min...UInt8.max).map { converter?.convert([$0]).text ?? [] }
-  }()
-
   func read(into start: UnsafeMutableRawPointer, count: Int, at _: Int) throws -> Int {
     while delivered == output.count {
       let more = try source.append(to: &input, count: 64 << 10, at: offset + input.count)

@@ -64,13 +64,15 @@ extension TableOptions {
       let format = words.dropFirst().first
       let types: [String: ColumnType] = [
         "text": .text, "number": .number, "date": .date(format: format),
+        "duration": .duration(unit: format ?? ""),
       ]
       guard cut > item.startIndex, let type = types[words.first?.lowercased() ?? ""],
-        format == nil || type == .date(format: format)
+        format == nil || type != .text && type != .number
       else {
         throw MapReduceError(
           .usage,
-          "--type '\(item)': write COLUMN=text, COLUMN=number, COLUMN=date or COLUMN=date:FORMAT")
+          "--type '\(item)': write COLUMN=text, COLUMN=number, COLUMN=date, COLUMN=date:FORMAT or "
+            + "COLUMN=duration:UNIT")
       }
       return (item[..<cut].trimmed, type)
     }

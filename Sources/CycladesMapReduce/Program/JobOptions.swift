@@ -9,7 +9,7 @@ enum JobOptions {
     "bad-records": .one, "memory": .one, "format": .one, "escape-formulas": .flag, "encoding": .one,
     "separator": .one, "decimal": .one, "header": .flag, "no-header": .flag, "missing": .one,
     "quoting": .one, "totals": .one, "title-lines": .one, "verbatim": .flag, "short-rows": .one,
-    "type": .one, "time-zone": .one,
+    "type": .one, "time-zone": .one, "absent": .one,
   ]
   /// The options of every role that connects.
   private static let secret: [String: CommandArguments.Arity] = [
@@ -94,6 +94,9 @@ enum JobOptions {
     }
     table.titleLines = try arguments.number("title-lines")
     table.timeZone = arguments.value("time-zone")
+    table.absentProperties = arguments.all("absent").flatMap {
+      $0.split(separator: ",").map(\.trimmed)
+    }
     table.isVerbatim = arguments.has("verbatim")
     return table
   }

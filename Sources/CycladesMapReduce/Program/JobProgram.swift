@@ -40,6 +40,7 @@ public enum JobProgram {
     jobs: JobRegistry, logger: Logger = Logger(label: "cyclades.jobs")
   ) async -> Never {
     signal(SIGPIPE, SIG_IGN)
+    JobZone.takeOverProcess()
 
     do {
       // An environment variable tells a local worker that it is one.
@@ -105,7 +106,7 @@ public enum JobProgram {
         --overwrite          Replace the output of an earlier job.
         --format NAME        text (default), csv, tsv, jsonl, parquet, pairs or textPairs.
         --escape-formulas    Keep cells of CSV from becoming formulas in a spreadsheet.
-        --encoding NAME      The encoding of the input (default: detected).
+        --encoding NAME      The encoding of the input (default: UTF-8).
         --compress NAME      none (default), gzip or zstd.
         --partitions N       Output parts (default: one per 64 MiB of input, 4 to 1024).
         --bad-records N      Skip up to N bad records (default: 0).
@@ -114,8 +115,9 @@ public enum JobProgram {
       Tables, for typed jobs (default: detected):
         --separator CHAR  --decimal point|comma  --header  --no-header  --title-lines N
         --missing TEXT,...  --quoting doubled|backslash|off  --totals keep|skip  --verbatim
-        --short-rows fill|refuse  --type COLUMN=text|number|date[:FORMAT]
-        --time-zone ZONE     For calendar groups and times without an offset.
+        --short-rows fill|refuse  --type COLUMN=text|number|date[:FORMAT]|duration:UNIT
+        --absent PROPERTY    An optional property that the input need not have.
+        --time-zone ZONE     The job's time zone (default: UTC).
 
       Execution:
         --threads N          Threads when there are no workers (default: one per CPU).

@@ -80,7 +80,10 @@ extension MapReduce {
           round.secondTableStart = 1
         } else {
           round.encoding = nil
-          if code.passesBinaryRows { round.table = TableOptions() }
+          if code.passesBinaryRows {
+            round.table = TableOptions()
+            round.table.timeZone = configuration.table.timeZone
+          }
         }
       }
       return round

@@ -111,6 +111,7 @@ import Synchronization
     summary.mapAttempts = summary.mapTasks
     summary.reduceAttempts = summary.reduceTasks
     summary.spilledBytes = spilled
+    try summary.checkFindings()
     try folder.complete(
       job: job.setup.name, arguments: job.setup.arguments, parts: parts.compactMap(\.self),
       badRecords: reports.compactMap(\.self).flatMap(\.badRecords))

@@ -73,6 +73,7 @@ public enum MapReduce {
         job, folder: folder, launch: launch, jobLog: ledger, cancellation: cancellation,
         on: reactor, report: progress)
       var summary = try host.run()
+      try summary.checkFindings()
       try folder.complete(
         job: job.setup.name, arguments: job.setup.arguments, parts: host.parts,
         badRecords: host.badRecords)

@@ -44,6 +44,7 @@ public enum MapReduceWorker {
 
   private static func serve(_ bootstrap: WorkerBootstrap, jobs: JobRegistry, logger: Logger) throws
   {
+    JobZone.takeOverProcess()
     // Turn the file size limit into a write error, like a full disk, instead of a fatal signal.
     signal(SIGXFSZ, SIG_IGN)
     CrashReport.install()

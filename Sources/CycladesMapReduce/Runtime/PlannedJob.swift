@@ -69,8 +69,9 @@ struct PlannedJob {
     standardInput = try configuration.takeStandardInput(cancellation)
     // Find out now, not after the work is done, whether the trace can be written.
     try JobTrace.write("", to: configuration.trace)
+    let sources = tables.map(\.sources)
     var filter = try code.folderFilter?(setup.arguments, configuration.table)
-    var files = try InputFiles.find(configuration.inputs, filter: filter)
+    var files = try InputFiles.find(configuration.inputs, tables: sources, filter: filter)
     try configuration.checkOutput(inputs: configuration.inputs, files: files)
     while setup.tables.count < tables.count {
       let input = TableInput(
@@ -93,7 +94,7 @@ struct PlannedJob {
         if filter?.firstSkipped == nil { throw error }
       }
       filter = nil
-      files = try InputFiles.find(configuration.inputs)
+      files = try InputFiles.find(configuration.inputs, tables: sources)
     }
     for index in tables.indices { setup.tables[index].checksDates = configuration.checksDates }
     self.configuration = configuration
@@ -375,9 +376,8 @@ extension JobSummary {
   /// Moves the first of the tasks' warnings out of the counters.
   fileprivate mutating func takeWarnings() {
     let names = counters.keys.filter { $0.hasPrefix(Self.warningPrefix) }.sorted()
-    let standing = names.filter { counters[$0, default: 0] < PairMemory.refutation }
     for name in names { counters[name] = nil }
-    warnings = standing.prefix(10).map { String($0.dropFirst(Self.warningPrefix.count)) }
+    warnings = names.prefix(10).map { String($0.dropFirst(Self.warningPrefix.count)) }
   }
 
   /// Adds the statistics of a map task's winning attempt.

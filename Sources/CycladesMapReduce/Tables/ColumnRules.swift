@@ -16,9 +16,11 @@ final class ColumnRules {
   let refusesGroups: Bool
   /// Whether quotes around 1.200 mean that a job passed it on without knowing its decimal mark.
   let isQuotedDoubt: Bool
-  private(set) var dates = DateFormat()
-  /// Whether 01.02.2024 has the day first, because no row says otherwise.
-  let assumesDayFirst: Bool
+  /// Whether `""` is text, and only a cell without quotes is null.
+  let quotesEmptyText: Bool
+  /// How the first rows spell a missing value.
+  let missingWords: Set<[UInt8]>
+  let dates: DateRules
   let profile: ColumnProfile
 
   /// `column` is the index in the layout, if the file has it there.
@@ -41,13 +43,18 @@ final class ColumnRules {
     refusesGroups = usesPoint && given == nil && !isProven
     isQuotedDoubt = layout.header.map { !($0.first == .quote && $0.last == .quote) } ?? false
 
-    assumesDayFirst = request.profile.isComplete && evidence(.orders).isEmpty
-    if case .date(let format?) = request.types[name], let known = try? DateFormat(format) {
-      // Parquet's own dates have no format.
-      if column.flatMap({ layout.stored?[$0].columnKind }) != .date { dates = known }
-    } else {
-      let orders = (column.map(layout.cells) ?? []).lazy.map { DateFormat().read(bytes: $0).order }
-      dates.order = orders.first { $0 != 0 } ?? evidence(.orders).order
+    quotesEmptyText = profile.hasBareEmpty || OutputLayout.isPart(file)
+    missingWords = Set(
+      (column.map(layout.cells) ?? []).filter(MissingCells(request.options.missing).contains))
+    var format: String?
+    // Parquet's own dates have no format.
+    if case .date(let own) = request.types[name],
+      column.flatMap({ layout.stored?[$0].columnKind }) != .date
+    {
+      format = own
     }
+    let orders = (column.map(layout.cells) ?? []).lazy.map { DateFormat().read(bytes: $0).order }
+    dates = DateRules(
+      name, given: format, order: orders.first { $0 != 0 }, evidence(.orders), layout, request)
   }
 }

@@ -14,6 +14,7 @@ struct CopiedColumn {
   init(_ name: String, of table: TableRequest, keepsAllRows: Bool = false) throws {
     self.name = name
     output = try table.outputColumn(name)
+    output.quotesEmpty = true
     declared = table.types[name]?.kind
     format = table.output
     keepsProof = keepsAllRows
@@ -31,22 +32,23 @@ struct CopiedColumn {
     }
   }
 
-  /// Without `keepsLiterals`, JSON's 7 and null become the strings "7" and "".
+  /// Without `keepsLiterals`, JSON's 7 becomes the string "7".
   func read(_ batch: TableBatch, keepsLiterals: Bool = true) -> Column {
     guard type == .text else { return checked(batch.values(name, as: type), batch) }
     let index = batch.index(name)
     if format.isParquet {
       guard batch.types[index]?.isString != true else { return batch.values(name, as: type) }
-      let isSeparated = batch.row.layout.dialect != nil
-      return batch.text(index, options: isSeparated ? CYC_EMPTY_IS_NULL : CYC_KEEP_NULLS)
+      return batch.text(index, options: batch.nullOption(index))
     }
     // A declared type is checked, even though the cell keeps its spelling.
     if declared == .number { _ = batch.numbers(index) }
     if declared == .date { _ = batch.dates(index) }
     let isStored = batch.types[index] != nil
     if isStored, keepsLiterals || batch.composes(name) { return batch.values(name, as: type) }
+    // In JSON Lines, the cells of CSV stay strings.
+    let nulls = !format.isJSON ? batch.nullOption(index) : keepsLiterals ? CYC_KEEP_NULLS : 0
     return batch.text(
-      index, options: keepsLiterals ? CYC_KEEP_NULLS | CYC_KEEP_LITERALS : 0,
+      index, options: nulls | (keepsLiterals ? CYC_KEEP_LITERALS : 0),
       editing: isStored ? [] : batch.find(.ambiguousMark, in: index)
     ) { try clarify(batch.row, index) }
   }

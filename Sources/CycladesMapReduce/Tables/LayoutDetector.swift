@@ -42,17 +42,14 @@ struct LayoutDetector {
     readPreamble()
     let opening = sample.bytes[start...].lazy.filter { $0 > .space }.prefix(9).text.lowercased()
     try checkIsTable(opening)
+    try checkEncoding()
     let isJSON = options.separator == nil && ["{\"", "{}"].contains(where: opening.hasPrefix)
     let least = sample.isComplete || isLastTry ? 1 : 3
     guard var layout = try isJSON ? jsonLayout() : separatedLayout(leastRows: least) else {
       return nil
     }
     layout.dataLine = lineCount(before: layout.dataStart) + 1
-    let flags = sample.encodingFlags
-    let isInvalid = flags & CYC_CELL_INVALID != 0
-    layout.isUnicode =
-      request.isUnicode || member.encoding != nil || member.start > 0 || flags != 0 && !isInvalid
-    layout.encoding = member.encoding ?? (isInvalid && !layout.isUnicode ? "Windows-1252" : "UTF-8")
+    layout.encoding = member.encoding ?? "UTF-8"
     return layout
   }
 
@@ -81,9 +78,6 @@ struct LayoutDetector {
   }
 
   private func checkIsTable(_ opening: String) throws {
-    if opening.hasPrefix("[{") {
-      throw refusal("is a JSON array, not JSON Lines; convert it with: jq -c '.[]' FILE")
-    }
     if opening.hasPrefix("```") { throw refusal("begins with a Markdown code fence; remove it") }
     if ["<?xml", "<!doctype", "<html", "<table"].contains(where: opening.hasPrefix) {
       throw refusal("is XML or HTML; export it as CSV or JSON Lines")
@@ -94,6 +88,14 @@ struct LayoutDetector {
     {
       throw refusal("is binary data, not a table")
     }
+  }
+
+  /// Later rows are checked where a job reads them.
+  private func checkEncoding() throws {
+    guard !InputFile.isFromStore(member.name), let offset = sample.lineThatIsNotUTF8 else { return }
+    let line = sample.bytes[offset...].prefix(100).prefix { $0 != .lineFeed }
+    throw refusal(
+      "line \(lineCount(before: offset) + 1): \(line.excerpt()) \(TableLayout.encodingFault)")
   }
 
   // MARK: JSON Lines
@@ -260,6 +262,7 @@ struct LayoutDetector {
     var layout = TableLayout(
       dialect: reading.dialect, names: ColumnNames(names), fieldCount: fieldCount, rows: data)
     layout.headerWidth = headerWidth
+    layout.hasAllRows = sample.isComplete && reading.rows.count < Self.rowCount
     layout.dialect?.trims = !options.isVerbatim
     if isHeader { layout.header = Array(sample.bytes[row.start...].prefix(Int(row.shape.end))) }
     layout.dataStart = isHeader ? row.next : row.start

@@ -31,16 +31,22 @@ struct PandasMetadata: Decodable {
     case indexes = "index_columns"
   }
 
-  /// Warnings for a job that reads these columns, and may copy all.
-  func warnings(reading names: [String], copiesAll: Bool) -> [String] {
+  /// Throws if one of these columns has periods, which are stored as their number since 1970.
+  func checkPeriods(in names: [String], of file: String) throws {
     let periods = columns.filter { $0.numpyType?.hasPrefix("period[") == true }.compactMap(\.name)
-    return periods.filter(names.contains).map {
-      "column \($0.utf8.excerpt()) has pandas periods, which are read as their number since 1970; "
-        + "store them with dt.to_timestamp() or astype(str)"
+    guard let name = periods.first(where: names.contains) else { return }
+    throw MapReduceError(
+      .input,
+      "input '\(file)' has pandas periods in column \(name.utf8.excerpt()); store them with "
+        + "dt.to_timestamp() or astype(str), or read their number since 1970 with --type '\(name)=number'"
+    )
+  }
+
+  /// For a job that copies all columns.
+  var indexWarnings: [String] {
+    indexes.compactMap(\.range).map {
+      "the pandas index \($0.utf8.excerpt()) is not stored as a column, and is left out; write the "
+        + "file with to_parquet(index=True)"
     }
-      + indexes.compactMap(\.range).filter { _ in copiesAll }.map {
-        "the pandas index \($0.utf8.excerpt()) is not stored as a column, and is left out; write the "
-          + "file with to_parquet(index=True)"
-      }
   }
 }

@@ -94,6 +94,18 @@ internal import CCycladesColumns
     return try? JSON.decode(unsafe String(cString: text))
   }
 
+  /// Whether Spark has written dates before October 1582 in the Julian calendar, as it did by default
+  /// until version 3.
+  private lazy var hasHybridCalendar: Bool = {
+    func value(_ key: String) -> String? {
+      unsafe module.functions.metadata(reader, "org.apache.spark." + key).map {
+        unsafe String(cString: $0)
+      }
+    }
+    return value("legacyDateTime") != nil
+      || value("version")?.hasPrefix("2.") ?? (value("sql.parquet.row.metadata") != nil)
+  }()
+
   private func chunk(_ column: Int32) throws -> Range<Int> {
     var range = cyc_parquet_range()
     try check(unsafe module.functions.chunk(reader, nextGroup, column, &range))
@@ -107,6 +119,7 @@ internal import CCycladesColumns
   private func statistics(_ name: String, _ batch: TableBatch) -> ColumnStatistics? {
     let index = batch.index(name)
     guard let type = batch.types[index], type.isScalar else { return nil }
+    if type.columnKind == .date, hasHybridCalendar { return nil }
     guard type.kind != .null, let column = batch.row.columns[index] else {
       return ColumnStatistics(mayHaveNulls: true, mayHaveValues: false)
     }
@@ -171,6 +184,7 @@ internal import CCycladesColumns
     rowCount += count
     isInGroup = count > 0
     if isInGroup { batch.types.indices.forEach(batch.checkEncoding) } else { source.release() }
+    if isInGroup, hasHybridCalendar { batch.types.indices.forEach(batch.leaveHybridCalendar) }
     return true
   }
 }

@@ -289,17 +289,15 @@ internal import CCycladesRows
     if skips { return true }
     let message =
       "\(unsafe excerpt(text, shape)) looks like a total; choose with --totals skip or --totals keep"
-    // A label that recurs may be a category.
     let sample = row.layout.rows
-    let own = sample.suffix(isLast ? sample.count : 0).lastIndex {
-      $0.filter { !row.missing.contains($0) } == cells
+    let own = sample.firstIndex { $0.filter { !row.missing.contains($0) } == cells }
+    if row.layout.hasAllRows, let own {
+      // A label that recurs may be a category, and one between other rows a name.
+      let isFooter = isLast && own > 0 && !sample[..<own].contains { $0.contains(cells[0]) }
+      let copies = sample.indices.filter { sample[$0].contains(cells[0]) }
+      guard isFooter || copies.contains(where: row.layout.maySumNeighbours) else { return false }
     }
-    let above = own.map { sample[..<$0] } ?? sample.dropLast()
-    if isLast, !above.isEmpty, !above.contains(where: { $0.contains(cells[0]) }) {
-      throw MapReduceError(.input, "the last row \(message)")
-    }
-    row.warn("the row \(message)")
-    return false
+    throw MapReduceError(.input, "the \(isLast ? "last " : "")row \(message)")
   }
 
   // MARK: Shapes
@@ -327,8 +325,6 @@ internal import CCycladesRows
     let message =
       "\(unsafe excerpt(text, shape)) may be one row with a quoted field, or \(lines.count) rows; "
       + "choose with --quoting doubled or --quoting off"
-    // CSV has quoting as a rule, but TSV does not.
-    guard dialect.separator == .tab else { return row.warn(message) }
     throw MapReduceError(.input, message)
   }
 
@@ -343,16 +339,10 @@ internal import CCycladesRows
   private func loadShort(
     _ text: UnsafePointer<UInt8>, _ shape: cyc_row, into cells: UnsafeMutableBufferPointer<cyc_cell>
   ) throws {
-    func message() -> String {
+    guard row.options.shortRows == .fill else {
       let absent = row.layout.names.all[Int(shape.fields)].utf8.excerpt()
-      return unsafe wrongWidth(text, shape, "column \(absent) is absent")
-    }
-    if row.options.shortRows != .fill {
-      // One field may be a footer, and a last row without its line end a truncated file.
-      guard row.options.shortRows == nil, shape.fields > 1, unsafe text[0] != UInt8(ascii: "#"),
-        shape.next > shape.end || row.layout.shortRowCount > 1
-      else { throw MapReduceError(.job, "\(message()) (--short-rows fill reads it as empty)") }
-      row.warn("\(message()); such cells are read as empty (see --short-rows)")
+      let message = unsafe wrongWidth(text, shape, "column \(absent) is absent")
+      throw MapReduceError(.job, "\(message) (--short-rows fill reads it as empty)")
     }
     var flags: UInt32 = 0
     for index in cells.indices {

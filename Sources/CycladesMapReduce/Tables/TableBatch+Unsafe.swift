@@ -112,6 +112,10 @@ internal import CCycladesRows
     return unsafe UnsafeRawBufferPointer(start: window + Int(place.start), count: Int(place.length))
   }
 
+  func withText(ofRow number: Int, _ body: (RawSpan) -> Void) {
+    unsafe body(RawSpan(_unsafeBytes: text(ofRow: number)))
+  }
+
   /// The mean length of the rows of text.
   var rowBytes: Int? {
     guard unsafe window != nil, rows.count > 0 else { return nil }
@@ -203,6 +207,30 @@ internal import CCycladesRows
     return column
   }
 
+  /// The keys of a column that `TableRequest.numberKeyType` has typed. If the first rows have decided that,
+  /// any cell that contradicts them asks for a survey.
+  func numberKeys(_ name: String, as type: StoredType) -> Column {
+    let (index, row) = (index(name), row)
+    guard !row.request.profile.isComplete else { return keys(name, as: type) }
+    visit(find(.code, in: index)) { _ in
+      if row[index].isPadded || row[index].hasBareExponent {
+        throw row.fault(index, "may be a code", .unproven)
+      }
+    }
+    let earlier = failures.count
+    let numbers = numbers(index)
+    if type != .number, let scales = unsafe numbers.raw.scales {
+      visit((0..<rows.count).lazy.filter { unsafe scales[$0] != 0 && !numbers.isNull($0) }) { _ in
+        throw row.fault(index, "is not an integer")
+      }
+    }
+    let column = keys(name, as: type)
+    for place in failures.indices[earlier...] {
+      failures[place].error = MapReduceError(.unproven, "\(failures[place].error)")
+    }
+    return column
+  }
+
   /// A column of floats as numbers that compare with stored integers: the shortest decimal of the
   /// float 2^60 is another integer. Nil for other columns and types, and for tables with text.
   func exactFloats(_ name: String, as type: StoredType) -> Column? {
@@ -225,7 +253,7 @@ internal import CCycladesRows
     let suspects = find(.missing, in: index)
     guard !suspects.isEmpty else { return values }
     let column = rows.nullable(values)
-    visit(suspects) { if row.isNull(index) { column.setNull($0) } }
+    visit(suspects) { if try row.isNull(index) { column.setNull($0) } }
     return column
   }
 
@@ -253,6 +281,13 @@ internal import CCycladesRows
     return column
   }
 
+  /// The option of `text` with which the file's nulls stay null.
+  func nullOption(_ index: Int) -> UInt32 {
+    guard row.layout.dialect != nil else { return CYC_KEEP_NULLS }
+    let quotesText = row.layout.names.all.count > 1 && row.rules(index).quotesEmptyText
+    return quotesText ? CYC_BARE_IS_NULL : CYC_EMPTY_IS_NULL
+  }
+
   enum Spelling { case composed, lowercased }
 
   /// The cells in Unicode NFC, or with ASCII in lower case.
@@ -274,7 +309,7 @@ internal import CCycladesRows
     var column = rows.nullNumbers()
     visit(0..<rows.count) {
       if row.isMissing(index) { return }
-      guard let seconds = BigDecimal(clock: row[index].copied()) else {
+      guard let seconds = BigDecimal(duration: row[index].copied()) else {
         throw row.fault(index, "is not HH:MM or HH:MM:SS")
       }
       unsafe cyc_set_number(rows.raw, &column.raw, UInt32($0), seconds.description)
@@ -336,7 +371,7 @@ internal import CCycladesRows
 
   /// Like `commonNumbers`.
   func commonDates(_ index: Int) -> Column {
-    let format = row.rules(index).dates
+    let format = row.rules(index).dates.format
     return unsafe Column(
       cyc_parse_dates(rows.raw, cells(of: index), format.order, format.pattern, zone?.raw),
       .writtenDate)
@@ -344,8 +379,13 @@ internal import CCycladesRows
 
   private func booleans(_ index: Int) -> Column {
     let column = unsafe Column(cyc_parse_booleans(rows.raw, cells(of: index)), .boolean)
-    visit(rows.takeIrregular()) { _ in
-      guard row.isMissing(index) else { throw row.fault(index, "is not true or false") }
+    visit(rows.takeIrregular()) {
+      if row.isMissing(index) { return }
+      guard let value = CellText.boolean(row.string(index)) else {
+        throw row.fault(index, "is not true or false")
+      }
+      unsafe column.raw.values.assumingMemoryBound(to: Int128.self)[$0] = value ? 1 : 0
+      column.setNull($0, false)
     }
     return column
   }

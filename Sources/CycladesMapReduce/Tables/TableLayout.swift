@@ -15,9 +15,9 @@ struct TableLayout {
   var titleLines = 0
   /// The first rows of data.
   var rows: [[[UInt8]]] = []
+  /// Whether no others follow.
+  var hasAllRows = false
   var encoding = "UTF-8"
-  /// Whether the text is known to be UTF-8. Otherwise a cell that is not is Windows-1252.
-  var isUnicode = true
   /// In Parquet, the type of each column, and those that are members of a struct.
   var stored: [StoredType]?
   var members: Set<Int> = []
@@ -25,6 +25,18 @@ struct TableLayout {
   var isEmpty = false
   /// The number of fields of the header, with the unnamed ones at its end.
   var headerWidth = 0
+
+  static let encodingFault =
+    "is not UTF-8; name the file's encoding, as in --encoding windows-1252"
+
+  /// Whether `cyclades export` wrote it, in which a `Date` is a floating-point number of seconds since 2001.
+  var isExport: Bool {
+    isJSON
+      && [
+        ["type", "key", "state"], ["shard", "field", "key", "value"], ["shard", "field", "value"],
+      ]
+      .contains { names.all.starts(with: $0) }
+  }
 
   var isJSON: Bool { dialect == nil && stored == nil }
   /// Files of one family are taken to come from one program, and to write values alike.
@@ -73,6 +85,34 @@ struct TableLayout {
       }
     }
     return nil
+  }
+
+  /// Whether a number in one of the first rows is about the sum of some rows next to it, or cannot be read.
+  func maySumNeighbours(_ index: Int) -> Bool {
+    func number(_ row: Int, _ column: Int, _ mark: TableOptions.DecimalMark) -> Double? {
+      rows[row].dropFirst(column).first.flatMap {
+        BigDecimal(Amount.stripped($0), mark: mark.byte)?.double
+      }
+    }
+    func isSum(_ column: Int, _ mark: TableOptions.DecimalMark, of others: some Sequence<Int>)
+      -> Bool
+    {
+      guard let total = number(index, column, mark) else { return false }
+      var sum = 0.0
+      return others.lazy.filter { rows[$0].first != rows[index].first }.contains {
+        sum += number($0, column, mark) ?? 0
+        return abs(sum - total) <= abs(total) / 100
+      }
+    }
+    return rows[index].indices.contains { column in
+      guard CellText.isQuantity(rows[index][column]) else { return false }
+      return !CellText.isNumberOrAmount(rows[index][column])
+        || TableOptions.DecimalMark.allCases.contains {
+          isSum(column, $0, of: (0..<index).reversed())
+            || isSum(column, $0, of: index + 1..<rows.count)
+            || isSum(column, $0, of: (0..<index).reversed() + (index + 1..<rows.count))
+        }
+    }
   }
 
   // MARK: Decimal marks

@@ -7,6 +7,7 @@ internal import CCycladesRows
   private let mapper: any BatchMapper
   private let rows = Batch()
   private var zone: Zone?
+  private var folders = FolderCheck()
   private var members: SplitMembers?
   private var member: InputMember?
   /// The reader of the member, which further splits of the same file reuse.
@@ -102,6 +103,7 @@ internal import CCycladesRows
     defer { batch.reset() }
     guard rows.count > 0 else { return }
     unsafe batch.row.setConstants(in: batch.cells, rows: rows.count)
+    if !context.work.ignoresBadRecords { folders.check(batch) }
     try mapper.map(batch)
     if batch.row.request.checksDates { batch.checkDates() }
     for (row, error) in batch.takeFailures() {
@@ -124,7 +126,7 @@ internal import CCycladesRows
         source, name: name, memoryBytes: context.memory.share.pageBytesMax)
       let batch = try makeBatch(file.layout, table: table(of: segment), file: name)
       parquet = (file, batch)
-      if !context.work.ignoresBadRecords { warn(of: file, batch.row) }
+      if !context.work.ignoresBadRecords { try checkPandas(file, batch.row) }
     }
     guard let (file, batch) = parquet else { return }
     if !isInParquet { file.rewind(source) }
@@ -147,10 +149,11 @@ internal import CCycladesRows
     }
   }
 
-  private func warn(of file: ParquetFile, _ row: TableRow) {
+  private func checkPandas(_ file: ParquetFile, _ row: TableRow) throws {
     guard !hasCheckedPandas, let pandas = file.pandas else { return }
     hasCheckedPandas = true
-    let warnings = pandas.warnings(reading: row.names, copiesAll: row.request.extra == .all)
+    try pandas.checkPeriods(in: row.names.filter { row.request.types[$0] == nil }, of: row.file)
+    let warnings = row.request.extra == .all ? pandas.indexWarnings : []
     for index in warnings.indices { row.warn(warnings[index], about: index) }
   }
 

@@ -29,7 +29,10 @@ extension TableRequest {
   {
     var (blank, input) = (self, input)
     input.files.removeAll { !sources.contains($0.source) }
-    if isBinary { return self }
+    if isBinary {
+      blank.options.timeZone = input.configuration.table.timeZone
+      return blank
+    }
     blank.configure(for: input)
     let readsAll = input.configuration.surveysTables
     guard let (layout, file) = try input.firstLayout(for: blank) else {
@@ -63,9 +66,6 @@ extension TableRequest {
   private mutating func configure(for input: TableInput) {
     let configuration = input.configuration
     options = configuration.table
-    // Who asks to skip bad rows means these too.
-    if configuration.badRecordLimit > 0 { options.shortRows = options.shortRows ?? .refuse }
-    isUnicode = configuration.encoding != nil
     isOneFile = input.files.count == 1
     output = configuration.tableOutput ?? output
     folderColumns = input.folderColumns(belowInputs: false)
@@ -100,7 +100,7 @@ extension TableRequest {
     let missing = MissingCells(options.missing)
     // A column with digits that does not parse must fail the job, not drop out of it.
     func isNumeric(_ column: Int) -> Bool {
-      if let type = request.types[layout.names.all[column]] { return type == .number }
+      if let type = request.types[layout.names.all[column]] { return type.kind == .number }
       if let stored = layout.stored {
         return column < stored.count && stored[column].columnKind == .number
       }
@@ -132,7 +132,12 @@ extension TableRequest {
     }
     columns = found
     for (key, type) in (options.types ?? [:]).sorted(by: { $0.key < $1.key }) {
-      guard let name = try? column(key, in: layout, of: file) else { continue }
+      // A typed job may name a member of a nested value in any format.
+      let isMember =
+        extra == .own && layout.names.name(ofProperty: String(key.prefix { $0 != "." })) != nil
+      guard let name = (try? column(key, in: layout, of: file)) ?? (isMember ? key : nil) else {
+        continue
+      }
       types[name] = type
       typeKeys.append(key)
     }

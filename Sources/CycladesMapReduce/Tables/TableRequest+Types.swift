@@ -53,6 +53,29 @@ extension TableRequest {
     return kind == .number ? .number : kind == .date ? .instant : .text
   }
 
+  /// The type in which the keys of a column without one are equal, if all are numbers and none is a code.
+  /// Read them with `TableBatch.numberKeys`.
+  func numberKeyType(of name: String) throws -> StoredType? {
+    let column = profile[name]
+    guard givenKind(of: name) == nil, column.stored == nil, try kind(of: name) == .number,
+      column.numbers == column.values, !column.hasPadded, !column.hasBareExponent,
+      !column.hasStrings,
+      options.decimalMark ?? column.evidence.mark != nil
+        || !column.ambiguous.contains(.comma) && !column.lacksDefault
+    else { return nil }
+    let areIntegers =
+      column.scale == 0 && column.wholeDigits < 18 && column.ambiguous.isEmpty
+      && column.evidence.isEmpty && !column.hasFloats
+    return areIntegers ? .integer : .number
+  }
+
+  /// The type of a column's keys, and how a batch reads them.
+  func keys(of name: String) throws -> (type: StoredType, read: (TableBatch) -> Column) {
+    if let type = try numberKeyType(of: name) { return (type, { $0.numberKeys(name, as: type) }) }
+    let type = try keyType(of: name)
+    return (type, { $0.exactFloats(name, as: type) ?? $0.keys(name, as: type) })
+  }
+
   /// The zone whose calendar applies to a column. Nil for UTC.
   func calendar(of name: String) throws -> Zone? {
     try options.timeZone.map { try Zone($0) } ?? storedZone(of: name)
@@ -63,7 +86,7 @@ extension TableRequest {
     return try Zone(zone, of: "input '\(profile[name].storedIn)', column \(name.utf8.excerpt())")
   }
 
-  /// A warning for a column that is ordered as text, although it seems to hold something else.
+  /// A warning for stored strings, which are ordered as text although they spell something else.
   func textOrderWarning(for name: String) -> String? {
     let column = profile[name]
     let areCodes = column.hasPadded && column.shortest == column.longest

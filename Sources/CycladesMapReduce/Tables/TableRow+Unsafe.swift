@@ -112,8 +112,13 @@ internal import CycladesState
       let flags = unsafe cell.flags
       if flags & (CYC_CELL_INVALID | (options.isVerbatim ? 0 : CYC_CELL_COMBINING)) != 0 {
         let bytes = unsafe cell.copied(layout.dialect)
-        let text =
-          flags & CYC_CELL_INVALID == 0 ? CellText.composed(bytes) : try decoded(bytes, index)
+        guard flags & CYC_CELL_INVALID == 0 else {
+          throw MapReduceError(
+            .input,
+            "column \(names[index].utf8.excerpt()) has \(bytes.excerpt()), which "
+              + TableLayout.encodingFault)
+        }
+        let text = CellText.composed(bytes)
         unsafe cell.bytes = UnsafePointer(
           (writer.start + writer.used).assumingMemoryBound(to: UInt8.self))
         unsafe cell.length = UInt32(text.count)
@@ -123,16 +128,6 @@ internal import CycladesState
     }
     scratchUsed = writer.used
     if writer.overflowed { throw outOfMemory(writer.used) }
-  }
-
-  private func decoded(_ bytes: [UInt8], _ index: Int) throws -> [UInt8] {
-    if !layout.isUnicode, let text = CellText.fromWindows1252(bytes) { return text }
-    let encodings = layout.isUnicode ? "not UTF-8 like the rest" : "neither UTF-8 nor Windows-1252"
-    throw MapReduceError(
-      layout.isUnicode ? .job : .input,
-      "column \(names[index].utf8.excerpt()) has \(bytes.excerpt()), which is \(encodings) "
-        + "(see --encoding)"
-    )
   }
 
   // MARK: Cells
@@ -167,7 +162,7 @@ internal import CycladesState
     return !isLiteral(index) && (!rules.assumesPoint || isQuoted(index) && rules.isQuotedDoubt)
   }
 
-  private func isQuoted(_ index: Int) -> Bool { unsafe cells[index].flags & CYC_CELL_QUOTED != 0 }
+  func isQuoted(_ index: Int) -> Bool { unsafe cells[index].flags & CYC_CELL_QUOTED != 0 }
 
   func numberFormat(_ index: Int) -> cyc_number_format { unsafe formats[index] }
 
@@ -192,6 +187,8 @@ internal import CycladesState
       "column \(names[index].utf8.excerpt()) has \(self[index].copied().excerpt()), which \(reason)"
     )
   }
+
+  func note(_ finding: Finding) { memory.pairs.note(finding) }
 
   /// Warns once for each call site and cell.
   func warn(_ text: @autoclosure () -> String, about index: Int = 0, site: Int = #line) {

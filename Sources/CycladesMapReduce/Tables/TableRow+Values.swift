@@ -64,50 +64,48 @@ extension TableRow {
   /// The cell as a date, or nil if it is missing.
   func date(_ index: Int) throws -> Timestamp? {
     if isMissing(index) { return nil }
-    let rules = rules(index)
-    let (date, order) = (rules.dates.read(self[index]), rules.dates.order)
-    if date.isValid, date.order == 0 || order == 0 || date.order == order { return date }
-    let mark = self[index].copied().first { !$0.isDigit }.map { [$0].text } ?? ""
-    func flag(_ format: String) -> String { "--type '\(names[index])=date:\(format)'" }
-    switch date.status {
-    case CYC_DATE_TWO_WAYS:
-      if mark == ".", rules.assumesDayFirst { return date }
-      throw fault(
-        index,
-        "is a date with the day or the month first; choose with \(flag("dmy")) or \(flag("mdy"))",
-        request.profile.doubt)
-    case CYC_DATE_SHORT_YEAR:
-      let isNamed = !self[index].extracting(first: 6).allSatisfy { !($0 & 0xDF).isUppercase }
-      let fields =
-        isNamed ? ["%d", "%b"] : order == CYC_MONTH_FIRST ? ["%m", "%d"] : ["%d", "%m"]
-      let example = flag((fields + ["%y"]).joined(separator: mark))
-      throw fault(index, "is a date without its century; give its format, as in \(example)", .input)
-    case CYC_DATE_IMPOSSIBLE: throw fault(index, "is an impossible date")
-    case CYC_DATE_VALID:
-      let first = order == CYC_DAY_FIRST ? "day" : "month"
-      throw fault(index, "is not a date with the \(first) first like the others (see --type)")
-    default: throw fault(index, "is not a date (see --type and --missing)")
+    do {
+      return try rules(index).dates.checked(self[index], isNumber: isLiteral(index))
+    } catch {
+      throw fault(index, error.reason, error.code)
     }
   }
 
   /// Whether a cell that is compared as text is missing.
   ///
   /// Among text, the default words for that may be values: Namibia's code, or the name Nan.
-  @inline(__always) func isNull(_ index: Int) -> Bool { isMissing(index) && !isWord(index) }
+  @inline(__always) func isNull(_ index: Int) throws -> Bool {
+    try isMissing(index) && !(byteCount(index) == 0 ? isEmptyText(index) : isWord(index))
+  }
 
-  private func isWord(_ index: Int) -> Bool {
-    let cell = self[index]
-    guard missing.isDefault, !cell.isEmpty, cell.allSatisfy({ ($0 & 0xDF).isUppercase }) else {
-      return false
+  /// Whether a cell is `""` in a column that has null without quotes, as PostgreSQL and DuckDB write it.
+  private func isEmptyText(_ index: Int) throws -> Bool {
+    guard layout.dialect != nil, isQuoted(index), layout.names.all.count > 1 else { return false }
+    let rules = rules(index)
+    // A writer that quotes everything may mean either.
+    if !rules.quotesEmptyText, rules.isQuotedDoubt, !request.profile.isComplete {
+      throw fault(index, "may be empty text or null", .unproven)
     }
-    let profile = rules(index).profile
+    return rules.quotesEmptyText
+  }
+
+  private func isWord(_ index: Int) throws -> Bool {
+    let cell = self[index]
+    guard missing.isDefault, cell.allSatisfy({ ($0 & 0xDF).isUppercase }) else { return false }
+    let rules = rules(index)
+    let profile = rules.profile
     guard request.types[names[index]]?.kind ?? profile.kind ?? .text == .text else { return false }
     let isCode = cell.byteCount == 2 && profile.codes * 2 > profile.values
-    let isWord = cell.byte(0).isUppercase && (isCode || !cell.byte(cell.byteCount - 1).isUppercase)
-    warn(
-      fault(index, "is taken for \(isWord ? "text" : "a missing value"); choose with --missing")
-        .message,
-      about: 2 * index + (isWord ? 1 : 0))
-    return isWord
+    let isName = cell.byte(1) > 0x60 && !cell.byte(cell.byteCount - 1).isUppercase
+    guard cell.byte(0).isUppercase, isCode || isName else { return false }
+    if layout.dialect == nil || isQuoted(index) || profile.hasBareEmpty { return true }
+    // The file has another word for what is missing.
+    if rules.missingWords.contains(where: { !cell.equals($0) }) { return true }
+    // R quotes all text, and writes NA without quotes.
+    if layout.header != nil, !rules.isQuotedDoubt { return false }
+    throw fault(
+      index,
+      "may be text or a missing value; choose with --missing '\(cell.copied().text)' or --missing ''",
+      request.profile.doubt)
   }
 }

@@ -77,10 +77,13 @@ struct TableSample {
     }
   }
 
-  /// The flags of a cell that had all whole lines of the sample.
-  var encodingFlags: UInt32 {
-    unsafe cyc_cell_flags(
-      padded, UInt32(isComplete ? byteCount : bytes.lastIndex { $0 < 128 } ?? 0))
+  /// The offset of the first such line.
+  var lineThatIsNotUTF8: Int? {
+    let end = isComplete ? byteCount : bytes.lastIndex { $0 < 128 } ?? 0
+    guard unsafe cyc_cell_flags(padded, UInt32(end)) & CYC_CELL_INVALID != 0 else { return nil }
+    return bytes[..<end].split(separator: .lineFeed).first {
+      String(validating: $0, as: UTF8.self) == nil
+    }?.startIndex
   }
 }
 

@@ -8,7 +8,7 @@ extension TableRequest {
     // A file's own column comes before a folder's, however they are spelled.
     let folders = folderColumns.filter { layout.names.name(ofProperty: $0) == nil }
     for name in folders where known.index(of: name) == nil { known.append(name) }
-    var names = (properties ?? []).compactMap { column(ofProperty: $0, in: known, layout) }
+    var names = (properties ?? []).indices.compactMap { column(ofProperty: $0, in: known, layout) }
     if layout.isJSON {
       // Other keys come from the whole line.
       names += folders
@@ -21,9 +21,10 @@ extension TableRequest {
   }
 
   /// The column of a typed row's property among these names. In JSON it may come with a later row.
-  func column(ofProperty property: String, in names: ColumnNames, _ layout: TableLayout) -> String?
-  {
-    let name = names.name(ofProperty: property)
+  func column(ofProperty index: Int, in names: ColumnNames, _ layout: TableLayout) -> String? {
+    let property = properties?[index] ?? ""
+    let position = layout.hasNames ? nil : positions.map { "column\($0[index] + 1)" }
+    let name = names.name(ofProperty: position ?? property)
     guard layout.isJSON else { return name }
     return name.flatMap { properties?.contains($0) == true ? nil : $0 } ?? property
   }

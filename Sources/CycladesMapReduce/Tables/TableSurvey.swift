@@ -14,6 +14,7 @@ final class TableSurvey: BatchMapper {
   private var row: TableRow?
   private var cells: [ColumnProfile] = []
   private var operands: WordSet
+  private lazy var nested = NestedEvidence()
   private let request: TableRequest
   /// The columns whose stored strings may have to be read as something else.
   private let interpreted: Set<String>
@@ -90,6 +91,9 @@ final class TableSurvey: BatchMapper {
       column.evidence.formUnion(profile[name].evidence)
       profile.columns[name] = column
     }
+    for (path, evidence) in nested.take() {
+      profile.columns[path, default: ColumnProfile()].evidence.formUnion(evidence)
+    }
     self.row = nil
   }
 
@@ -100,12 +104,20 @@ final class TableSurvey: BatchMapper {
       var column = cells[index]
       batch.requireCells(index)
       batch.visit(0..<batch.rows.count) { _ in
-        guard !row.isMissing(index) else { return }
+        guard !row.isMissing(index) else {
+          if row.byteCount(index) == 0, row.layout.dialect != nil, !row.isQuoted(index) {
+            column.hasBareEmpty = true
+          }
+          return
+        }
         column.add(row, index)
+        if request.extra == .own { nested.add(row[index], in: row.names[index]) }
         if operands.index(of: row[index]) != nil { column.hasColumnName = true }
       }
       cells[index] = column
     }
+    guard request.extra == .own, request.properties == nil, row.layout.isJSON else { return }
+    for number in 0..<batch.rows.count { batch.withText(ofRow: number) { nested.add($0, in: "") } }
   }
 }
 
@@ -120,10 +132,13 @@ extension ColumnProfile {
       if row.isLiteral(index), cell.byte(cell.byteCount - 1) == UInt8(ascii: "e") { booleans += 1 }
       return
     }
-    let hasFormat = !row.request.types.isEmpty && row.rules(index).dates.pattern != nil
+    let hasFormat = !row.request.types.isEmpty && row.rules(index).dates.format.pattern != nil
     if !hasFormat, addPlainNumber(row, index) || addCommonAmount(row, index) { return }
-    let date = (hasFormat ? row.rules(index).dates : DateFormat()).read(cell)
-    if date.status == CYC_DATE_PREFIX { return partialDates += 1 }
+    let date = (hasFormat ? row.rules(index).dates.format : DateFormat()).read(cell)
+    if date.status == CYC_DATE_PREFIX {
+      hasYearLast = hasYearLast || !cell.extracting(first: 4).allSatisfy(\.isDigit)
+      return partialDates += 1
+    }
     guard date.isDate else { return addOtherNumber(row, index) }
     dates += 1
     if date.precision == CYC_DATE_MONTH { months += 1 }
@@ -227,6 +242,17 @@ extension ColumnProfile {
     numbers += 1
     (wholeDigits, self.scale) = (max(wholeDigits, whole), max(self.scale, scale))
     (shortest, longest) = (min(shortest, row.byteCount(index)), max(longest, row.byteCount(index)))
+    let decimals = row[index].ambiguousMark == nil ? scale : 3
+    if decimals > 0 {
+      let fraction = row[index].extracting(last: decimals)
+      if fraction.allSatisfy({ $0 == .zeroDigit }) {
+        hasZeroFraction = hasZeroFraction || scale > 0
+      } else {
+        hasFraction = true
+        hasPaddedFraction = hasPaddedFraction || fraction.byte(fraction.byteCount - 1) == .zeroDigit
+        leastScale = min(leastScale, decimals)
+      }
+    }
     guard !row.isLiteral(index) else { return }
     evidence.formUnion(proves)
     hasPadded = hasPadded || row[index].isPadded && (scale == 0 || row[index].byte(0) == .zeroDigit)

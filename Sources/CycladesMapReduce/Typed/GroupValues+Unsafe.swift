@@ -8,6 +8,7 @@ final class GroupValues<Value: Codable & SendableMetatype>: Sequence, IteratorPr
   @exclusivity(unchecked) @usableFromInline var pack = unsafe UnsafeRawBufferPointer(
     start: nil, count: 0)
   @safe @exclusivity(unchecked) @usableFromInline var isOver = false
+  @safe @exclusivity(unchecked) @usableFromInline var hasBegun = false
   @usableFromInline var failure: (any Error)?
 
   @inlinable init(_ groups: GroupCursor, _ codec: ValueCodec<Value>) {
@@ -15,7 +16,7 @@ final class GroupValues<Value: Codable & SendableMetatype>: Sequence, IteratorPr
   }
 
   @usableFromInline func makeIterator() -> GroupValues {
-    if isOver { failure = failure ?? MapReduceError.valuesReadTwice }
+    if exchange(&hasBegun, with: true) { failure = failure ?? MapReduceError.valuesReadTwice }
     return self
   }
 

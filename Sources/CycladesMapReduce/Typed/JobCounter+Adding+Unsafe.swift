@@ -4,7 +4,12 @@ extension JobCounter {
   /// Adds to the counter, from the `map` or `reduce` of a ``TypedJob`` that has it among its
   /// ``TypedJob/counters``. Outside a job it does nothing.
   public func increment(by amount: Int = 1) {
-    unsafe cyc_task_counters().pointee?[index] &+= amount
+    if let counters = unsafe cyc_task_counters().pointee { unsafe add(amount, to: counters) }
+  }
+
+  @inlinable @inline(__always) func add(_ amount: Int, to counters: UnsafeMutablePointer<Int>) {
+    unsafe counters[index] &+= amount
+    unsafe counters[Self.limit &+ index] |= tag
   }
 
   static func checkDistinct(_ counters: [JobCounter]) throws {
@@ -16,18 +21,18 @@ extension JobCounter {
         .usage, "the counters \"\(counter.name)\" and \"\(other.name)\" have the same index")
     }
   }
-
-  /// Names a count that none of these counters reports.
-  static func unlisted(_ counts: [Int], among counters: [JobCounter]) -> String? {
-    counts.indices.first { index in counts[index] != 0 && !counters.contains { $0.index == index } }
-      .map { "the job increments a counter with the index \($0), which is not in its `counters`" }
-  }
 }
 
 extension PairMemory {
-  func warnOfUnlistedCounts(among listed: [JobCounter]) {
-    let counts = unsafe Array(UnsafeBufferPointer(start: counters, count: JobCounter.limit))
-    if let text = JobCounter.unlisted(counts, among: listed) { warn(text) }
+  /// Takes back what `body` has counted if it throws.
+  @usableFromInline func undoingCounts(onFailureOf body: () throws -> Void) rethrows {
+    try unsafe withUnsafeTemporaryAllocation(of: Int.self, capacity: JobCounter.limit) { saved in
+      unsafe saved.baseAddress?.initialize(from: counters, count: JobCounter.limit)
+      do { try body() } catch {
+        unsafe counters.update(from: saved.baseAddress.unsafelyUnwrapped, count: JobCounter.limit)
+        throw error
+      }
+    }
   }
 
   /// Lets `JobCounter.increment` reach the task's counters during `body`.

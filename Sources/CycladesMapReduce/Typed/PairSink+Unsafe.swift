@@ -18,8 +18,16 @@ final class PairSink<Key: Codable & SendableMetatype, Value: Codable & SendableM
   /// The values of the keys in `pairs`, which are looked up together.
   @safe @exclusivity(unchecked) @usableFromInline var pending: [Value] = []
 
-  @inlinable init(_ work: MapWork, combine: Combine?) throws {
+  /// Set for a job with two tables.
+  @usableFromInline let joinKeys: JoinKeys?
+  /// The pairs of a row that may yet be skipped.
+  @safe @exclusivity(unchecked) @usableFromInline var staged: [(Key, Value)] = []
+  @usableFromInline let stagesRows: Bool
+
+  @inlinable init(_ work: MapWork, joinKeys: JoinKeys?, combine: Combine?) throws {
     self.work = work
+    self.joinKeys = JoinKeys.marks(Key.self) ? joinKeys : nil
+    stagesRows = work.skipsBadRecords
     self.combine = combine
     table = try work.makeTable()
     packer = ValuePacker(valueBytes: values.fixedBytes)
@@ -27,9 +35,26 @@ final class PairSink<Key: Codable & SendableMetatype, Value: Codable & SendableM
     pairs.drain = { [unowned self] in fold($0) }
   }
 
+  /// Runs a job's `map` on one row, of which nothing stays if that throws.
+  @inlinable @inline(__always) func map(
+    _ reader: RowReader?, _ body: ((Key, Value) throws -> Void) throws -> Void
+  ) throws {
+    if JoinKeys.marks(Key.self) { joinKeys?.begin(reader) }
+    guard stagesRows else { return try body { try emit($0, $1) } }
+    defer { staged.removeAll(keepingCapacity: true) }
+    try work.memory.undoingCounts { try body { staged.append(($0, $1)) } }
+    for (index, pair) in staged.enumerated() {
+      do { try emit(pair.0, pair.1) } catch { throw work.failure(error, hasEmitted: index > 0) }
+    }
+  }
+
   @inlinable @inline(__always) func emit(_ key: Key, _ value: Value) throws {
     pairs.rollBack()
-    try keys.write(key, to: &pairs.key)
+    if JoinKeys.marks(Key.self), let joinKeys {
+      try joinKeys.write(key, with: keys, to: &pairs.key)
+    } else {
+      try keys.write(key, to: &pairs.key)
+    }
     if combine == nil { try values.write(value, to: &pairs.value) } else { pending.append(value) }
     pairs.commit()
   }

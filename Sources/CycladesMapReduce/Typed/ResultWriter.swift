@@ -19,31 +19,45 @@ internal import CycladesReplication
 
   init<Job: TypedJob>(_: Job.Type, _ setup: JobSetup) throws {
     isBinary = setup.tableOutput == nil && setup.format == .pairs
-    guard let places = Job.resultLayout.decimalPlaces else {
+    let places = Job.resultLayout.decimalPlaces
+    guard (0...38).contains(places ?? 0) else {
+      throw MapReduceError(.usage, "the decimalPlaces of '\(Job.name)' must be 0 to 38")
+    }
+    func probe() -> [ValueShape] {
+      [
+        ShapeProbe.shape(of: Job.Key.self, decimalPlaces: places ?? 18),
+        ShapeProbe.shape(of: Job.Output.self, decimalPlaces: places ?? 18),
+      ]
+    }
+    let isParquet = setup.tableOutput?.isParquet == true
+    guard let shapes = places != nil ? probe() : isParquet ? Self.typedPair(probe()) : nil else {
       shapes = nil
       columns = zip(Self.names, [Job.Key.self, Job.Output.self] as [Any.Type]).map {
-        OutputColumn(name: $0, type: .of($1))
+        OutputColumn(name: $0, type: .of($1), quotesEmpty: true)
       }
       rows = setup.writer(columns)
       return
     }
-    guard (0...38).contains(places) else {
-      throw MapReduceError(.usage, "the decimalPlaces of '\(Job.name)' must be 0 to 38")
-    }
-    let shapes = [
-      ShapeProbe.shape(of: Job.Key.self, decimalPlaces: places),
-      ShapeProbe.shape(of: Job.Output.self, decimalPlaces: places),
-    ]
     self.shapes = shapes
     let all = zip(Self.names, shapes).flatMap { name, shape in
       if case .record(let members) = shape { members } else { [(name: name, shape: shape)] }
     }
-    rows = setup.writer(all.map { OutputColumn(name: $0.name, type: $0.shape.storedType) })
+    rows = setup.writer(
+      all.map { OutputColumn(name: $0.name, type: $0.shape.storedType, quotesEmpty: true) })
     columns = rows.columns
     fields = columns.map { rows.isParquet ? $0.type : Self.printedType($0.type) }
     typed = BatchWriter(
       fields.map { .value($0) },
       columns.indices.map { ResultColumn(output: columns[$0], field: $0) })
+  }
+
+  /// The shapes of the columns `key` and `value`, if one has a type in Parquet that JSON would lose.
+  private static func typedPair(_ shapes: [ValueShape]) -> [ValueShape]? {
+    let types: [StoredType?] = shapes.map { if case .scalar(let type) = $0 { type } else { nil } }
+    guard types.contains(where: { [.decimal, .duration, .date].contains($0?.kind) }) else {
+      return nil
+    }
+    return types.map { $0.map { .scalar($0.isUUID ? .text : $0) } ?? .json }
   }
 
   /// The columns of the key and of the value, each with the property that it is.
@@ -118,7 +132,7 @@ internal import CycladesReplication
     let tree = tree
     let kind = tree[node].kind
     if kind == .text, !rows.isJSON {
-      return rows.write(column, tree.bytes(tree[node].bytes), isLiteral: true, into: &output.text)
+      return rows.write(column, tree.bytes(tree[node].bytes), into: &output.text)
     }
     var json = ByteWriter(output.memory.keyRegion)
     if kind != .null { try tree.writeJSON(node, into: &json) }

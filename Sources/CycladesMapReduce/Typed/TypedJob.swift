@@ -46,10 +46,11 @@ public protocol TypedJob: SendableMetatype {
   /// Creates the job from its arguments.
   init(arguments: [String]) throws
 
-  /// Emits the pairs of one row. Throwing marks the row as bad.
+  /// Emits the pairs of one row. Throwing marks the row as bad, and takes back its pairs and counts.
   mutating func map(_ row: Row, emit: (Key, Value) throws -> Void) throws
 
   /// Emits the pairs of one row of the second table. A key's values from the first table come first.
+  /// A key that is missing has a group of its own in each table.
   mutating func map(second row: SecondRow, emit: (Key, Value) throws -> Void) throws
 
   /// Returns the result for one key. The values come in input order, and can be read once, during
@@ -104,6 +105,32 @@ public protocol CombiningTypedJob: TypedJob {
   /// Emits the results for one key, if the job is a ``MultiRowJob`` too.
   mutating func reduce(_ key: Key, _ values: some Sequence<Value>, emit: (Output) throws -> Void)
     throws
+
+  // Without these, a `reduce` that takes an array would compile and be passed over for the default.
+
+  /// Returns the result for one key. A `reduce` that takes any sequence is this method too.
+  mutating func reduce(_ key: Key, _ values: [Value]) throws -> Output
+
+  /// Emits the results for one key. A `reduce` that takes any sequence is this method too.
+  mutating func reduce(_ key: Key, _ values: [Value], emit: (Output) throws -> Void) throws
+}
+
+extension CombiningTypedJob {
+  /// Passes the totals on as an array.
+  @inlinable public mutating func reduce(
+    _ key: Key, _ values: some Sequence<Value>, emit: (Output) throws -> Void
+  ) throws {
+    try reduce(key, Array(values), emit: emit)
+  }
+
+  /// Emits the one result.
+  @inlinable public mutating func reduce(
+    _ key: Key, _ values: [Value], emit: (Output) throws -> Void
+  )
+    throws
+  {
+    try emit(reduce(key, values))
+  }
 }
 
 extension CombiningTypedJob where Output == Value {
@@ -142,8 +169,8 @@ public struct ResultLayout: Hashable, Sendable {
   /// Nil for `keyAndValue`.
   let decimalPlaces: Int?
 
-  /// The columns `key` and `value`. In CSV and Parquet, a `Decimal`, a struct or a collection is its
-  /// JSON.
+  /// The columns `key` and `value`. In CSV and Parquet, a struct or a collection is its JSON. In Parquet,
+  /// a `Decimal` has 18 decimal places.
   public static let keyAndValue = ResultLayout(decimalPlaces: nil)
 
   /// A typed column for each property of a key or result that is a struct. Any other is the column

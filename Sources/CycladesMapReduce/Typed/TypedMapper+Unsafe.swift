@@ -3,15 +3,15 @@
   private let requests: [TableRequest]
   private let tables: TableMapper
   private let records: RecordMapper
-  private let memory: PairMemory
-  private let counters: [JobCounter]
+  private let zone: JobZone
   private var hasRecords = false
 
   init(
     _ context: MapContext, _ requests: [TableRequest], keys: [RowKeys?], _ map: TypedMap,
-    counters: [JobCounter]
+    zone: JobZone
   ) {
-    (self.requests, memory, self.counters) = (requests, context.work.memory, counters)
+    self.requests = requests
+    self.zone = zone
     tables = TableMapper(context, requests, TypedBatches(map, keys, context.work.memory))
     var binary = context
     binary.format = .lengthPrefixed
@@ -41,14 +41,13 @@
   }
 
   func step() throws -> Bool {
-    if hasRecords { hasRecords = try records.step() }
-    return try hasRecords || tables.step()
+    try zone.enter {
+      if hasRecords { hasRecords = try records.step() }
+      return try hasRecords || tables.step()
+    }
   }
 
-  func finish() throws {
-    try tables.finish()
-    memory.warnOfUnlistedCounts(among: counters)
-  }
+  func finish() throws { try zone.enter { try tables.finish() } }
 }
 
 private final class TypedBatches: BatchMapper {
@@ -64,7 +63,7 @@ private final class TypedBatches: BatchMapper {
   func map(_ batch: TableBatch) throws {
     let table = batch.row.table
     if reader?.cells.batch !== batch {
-      reader = RowReader(batch, keyType: keys[table]?.type, memory: memory)
+      reader = try RowReader(batch, keyType: keys[table]?.type)
     }
     guard let reader else { return }
     let (cells, body) = (reader.cells, table == 0 ? code.row : code.secondRow)
@@ -75,10 +74,13 @@ private final class TypedBatches: BatchMapper {
       batch.visitAll(memory) { number in
         cells.move(to: number)
         direct.move(to: number)
-        try body(reader)
+        do { try body(reader) } catch { throw cells.doubt.take() ?? error }
+        if cells.doubt != nil, let doubt = cells.doubt.take() { throw doubt }
       }
     }
-    if let doubt = cells.doubt { throw doubt }
+    if let doubt = cells.doubt {
+      throw MapReduceError(doubt.code, "\(batch.row.file): \(doubt.message)")
+    }
     try code.flush(false)
   }
 

@@ -42,15 +42,32 @@ extension MapReduce {
     _ type: Job.Type, on rows: some Sequence<Job.Row>, second: [Job.SecondRow] = [],
     arguments: [String] = []
   ) throws -> JobResults<Job> {
+    try run(type, on: rows, second: second, arguments: arguments, timeZone: "UTC")
+  }
+
+  /// The same in a time zone, which ``Day`` and ``timeZone`` then have.
+  public static func run<Job: TypedJob>(
+    _ type: Job.Type, on rows: some Sequence<Job.Row>, second: [Job.SecondRow] = [],
+    arguments: [String] = [], timeZone: String
+  ) throws -> JobResults<Job> {
+    try JobZone(timeZone).enter { try runInMemory(type, rows, second, arguments) }
+  }
+
+  private static func runInMemory<Job: TypedJob>(
+    _ type: Job.Type, _ rows: some Sequence<Job.Row>, _ second: [Job.SecondRow],
+    _ arguments: [String]
+  ) throws -> JobResults<Job> {
     try JobCounter.checkDistinct(Job.counters)
     var job = try Job(arguments: arguments)
     let (keys, values) = (KeyWriter<Job.Key>(checkedMax: .max), ValueCodec<Job.Value>())
     let (memory, combine) = (try PairMemory(), combiner(of: type))
     var groups: [[UInt8]: [Job.Value]] = [:]
+    let isJoin = Job.SecondRow.self != NoRow.self && JoinKeys.marks(Job.Key.self)
+    let joinKeys = isJoin ? JoinKeys([]) : nil
     func emit(_ key: Job.Key, _ value: Job.Value) throws {
       var name = ByteWriter(memory.keyRegion)
 
-      try keys.write(key, to: &name)
+      try joinKeys?.write(key, with: keys, to: &name) ?? keys.write(key, to: &name)
 
       let (group, copy) = (name.span.copied(), try values.copy(value, in: memory.valueRegion))
       if let combine, var total = groups.removeValue(forKey: group)?.first {
@@ -63,19 +80,19 @@ extension MapReduce {
     var results: [(key: Job.Key, value: Job.Output)] = []
     try memory.counting {
       for row in rows { try job.map(row, emit: emit) }
+      joinKeys?.table = 1
       for row in second { try job.map(second: row, emit: emit) }
       for (bytes, all) in groups.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-        let key = try keys.codec.read(bytes.rawSpan)
+        let length = isJoin ? JoinKeys.length(of: bytes.rawSpan, as: Job.Key.self) : bytes.count
+        let key = try keys.codec.read(bytes.rawSpan.extracting(first: length))
         try keys.check(key)
         let values = SinglePass(all)
         try job.reduce(key, values) { results.append((key, $0)) }
         if values.passCount > 1 { throw MapReduceError.valuesReadTwice }
       }
     }
+    try memory.checkCounters(Job.counters)
     let counts = memory.takeCounters()
-    if let text = JobCounter.unlisted(counts, among: Job.counters) {
-      throw MapReduceError(.usage, text)
-    }
     return JobResults(
       rows: results,
       counters: Dictionary(Job.counters.map { ($0.name, counts[$0.index]) }, uniquingKeysWith: +))

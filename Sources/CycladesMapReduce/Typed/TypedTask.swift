@@ -22,15 +22,21 @@ extension JobRegistry {
   ) {
     register(type, fields: fields, isOnBatches: false) { arguments in
       let task = TypedTask(try Job(arguments: arguments))
-      return task.code { work in
-        let sink = try PairSink<Job.Key, Job.Value>(work, combine: combiner(of: Job.self))
+      return task.code { work, joinKeys in
+        let sink = try PairSink<Job.Key, Job.Value>(
+          work, joinKeys: joinKeys, combine: combiner(of: Job.self))
         var map = TypedMap { try sink.flush(isLast: $0) }
-        map.row = { try task.state.job.map(decode($0)) { try sink.emit($0, $1) } }
-        map.secondRow = {
-          try task.state.job.map(second: $0.decode(Job.SecondRow.self)) { try sink.emit($0, $1) }
+        map.row = { reader in
+          try sink.map(reader) { try task.state.job.map(decode(reader), emit: $0) }
         }
-        map.packedRow = {
-          try task.state.job.map($0.unpack(Job.Row.self, from: $1)) { try sink.emit($0, $1) }
+        map.secondRow = { reader in
+          try sink.map(reader) {
+            try task.state.job.map(second: reader.decode(Job.SecondRow.self), emit: $0)
+          }
+        }
+        map.packedRow = { tree, bytes in
+          let row = try tree.unpack(Job.Row.self, from: bytes)
+          try sink.map(nil) { try task.state.job.map(row, emit: $0) }
         }
         return map
       }
@@ -47,22 +53,24 @@ extension JobRegistry {
       + (hasSecond ? [RowKeys(of: Job.SecondRow.self)] : [])
     var code = JobCode(name: Job.name) { setup in
       try JobCounter.checkDistinct(Job.counters)
-      let typed = try makeTask(setup.arguments)
+      let zone = try JobZone(setup.tables.first?.options.timeZone)
+      let typed = try zone.enter { try makeTask(setup.arguments) }
       let results = try ResultWriter(Job.self, setup)
       return TaskCode(columns: results.columns) { context in
-        let map = try typed.makeMap(context.work)
-        return TypedMapper(context, setup.tables, keys: keys, map, counters: Job.counters)
+        let map = try typed.makeMap(context.work, hasSecond ? JoinKeys(setup.tables) : nil)
+        return TypedMapper(context, setup.tables, keys: keys, map, zone: zone)
       } merge: { groups, limit, output in
-        try output.memory.counting {
-          for _ in 0..<limit {
-            guard try groups.nextGroup() else {
-              try results.finish(&output)
-              output.memory.warnOfUnlistedCounts(among: Job.counters)
-              return false
+        try zone.enter {
+          try output.memory.counting {
+            for _ in 0..<limit {
+              guard try groups.nextGroup() else {
+                try results.finish(&output)
+                return false
+              }
+              try typed.reduce(groups, results, &output)
             }
-            try typed.reduce(groups, results, &output)
+            return true
           }
-          return true
         }
       }
     }
@@ -70,6 +78,7 @@ extension JobRegistry {
       keys.indices.map { table in
         var request = TableRequest([], extra: .own)
         request.properties = (table == 0 ? fields : nil) ?? keys[table]?.names
+        request.positions = keys[table]?.positions
         return request
       }
     }
@@ -100,9 +109,15 @@ extension JobRegistry {
 
   @inlinable init(_ job: Job) { state = JobState(job: job) }
 
-  @inlinable func code(_ makeMap: @escaping (MapWork) throws -> TypedMap) -> TypedCode {
+  @inlinable @inline(__always) func readKey(_ bytes: RawSpan) throws -> Job.Key {
+    guard Job.SecondRow.self != NoRow.self else { return try keys.codec.read(bytes) }
+    return try keys.codec.read(
+      bytes.extracting(first: JoinKeys.length(of: bytes, as: Job.Key.self)))
+  }
+
+  @inlinable func code(_ makeMap: @escaping TypedCode.MakeMap) -> TypedCode {
     TypedCode(makeMap: makeMap) { [self] groups, results, output in
-      let key = try groups.withKey { try keys.codec.read($0) }
+      let key = try groups.withKey { try readKey($0) }
       try keys.check(key)
       let sequence = GroupValues(groups, values)
       do {
@@ -123,12 +138,13 @@ extension JobRegistry {
   @usableFromInline typealias Reduce = (GroupCursor, ResultWriter, inout ReduceOutput) throws ->
     Void
 
-  let makeMap: (MapWork) throws -> TypedMap
+  @usableFromInline typealias MakeMap = (MapWork, JoinKeys?) throws -> TypedMap
+
+  let makeMap: MakeMap
   /// Writes the results of the current group.
   let reduce: Reduce
 
-  @usableFromInline init(makeMap: @escaping (MapWork) throws -> TypedMap, reduce: @escaping Reduce)
-  {
+  @usableFromInline init(makeMap: @escaping MakeMap, reduce: @escaping Reduce) {
     self.makeMap = makeMap
     self.reduce = reduce
   }

@@ -61,6 +61,6 @@ internal import FoundationEssentials
 }
 
 @usableFromInline func isCopiedScalar(_ type: Any.Type) -> Bool {
-  let scalars: [LeafType] = [.signed, .unsigned, .double, .float, .date, .decimal, .duration]
+  let scalars: [LeafType] = [.signed, .unsigned, .double, .float, .date, .day, .decimal, .duration]
   return scalars.contains(LeafType(type)) || type == UUID.self
 }

@@ -59,7 +59,8 @@ internal import CCycladesColumns
     for (key, end) in sizes.enumerated() {
       while start < end {
         let length = packLength(from: start, to: end)
-        let pack = unsafe RawSpan(_unsafeStart: sorted.bytes + start, byteCount: length)
+        let first = unsafe sorted.bytes + start
+        let pack = unsafe RawSpan(_unsafeStart: first, byteCount: length)
         table.withKey(ofEntry: key) { pairs.add($0, pack) }
         start += length
       }

@@ -62,8 +62,19 @@ struct WordCountOutput {
 }
 
 /// Lists the files at the given paths recursively, as a job does: symbolic links to folders inside
-/// a folder are not followed, and names that begin with a dot or an underscore are skipped.
+/// a folder are not followed, names that begin with a dot or an underscore are skipped, and a file
+/// with several names is listed once.
 func demoFiles(at paths: [String]) throws -> [String] {
+  var seen: Set<String> = []
+  return try allFiles(at: paths).filter {
+    let file = URL(filePath: $0).resolvingSymlinksInPath().path
+    let attributes = try FileManager.default.attributesOfItem(atPath: file)
+    return seen.insert("\(attributes[.systemNumber] ?? 0) \(attributes[.systemFileNumber] ?? file)")
+      .inserted
+  }
+}
+
+private func allFiles(at paths: [String]) throws -> [String] {
   let manager = FileManager.default
   return try paths.flatMap { path throws -> [String] in
     var isFolder = false
@@ -73,7 +84,7 @@ func demoFiles(at paths: [String]) throws -> [String] {
     guard isFolder else { return [path] }
     let entries = try manager.contentsOfDirectory(atPath: path)
       .filter { !$0.hasPrefix(".") && !$0.hasPrefix("_") }.map { "\(path)/\($0)" }
-    return try demoFiles(
+    return try allFiles(
       at: entries.filter { entry in
         var isFolder = false
         let isLink =

@@ -46,12 +46,7 @@ extension JobFlags {
     try checkOneRound(name)
     var job = try configuration(name, hasOwnFlags: true, table).running(step)
     adjust(&job)
-    try await run(name, job) { job, _, run in
-      if (step as? GrepPattern)?.hasWordEdges == true {
-        job.note(#"warning: \< and \> match < and >; for the edge of a word, write \b"#)
-      }
-      return try run(job)
-    }
+    try await run(name, job) { job, _, run in try run(job) }
   }
 
   private func checkOneRound(_ name: String) throws {

@@ -32,7 +32,7 @@ struct JobFlags: ParsableArguments, JobOptionValues {
 
   @Option(
     help: ArgumentHelp(
-      "The encoding of the input, as 'iconv -l' names it. (default: detected)", valueName: "name"))
+      "The encoding of the input, as 'iconv -l' names it. (default: UTF-8)", valueName: "name"))
   var encoding: String?
 
   @Option(
@@ -187,7 +187,8 @@ struct TableFlags: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "What to do with rows that lack their last fields: fill or refuse.", valueName: "action"))
+      "What to do with rows that lack their last fields: fill or refuse. (default: refuse)",
+      valueName: "action"))
   var shortRows: String?
 
   @Option(

@@ -102,6 +102,9 @@ func writeLongLines(to path: String) throws {
   _ = try shell("awk 'BEGIN \(program)' > '\(path)'")
 }
 
+/// Words for a shell. The folder also has links to these files, which a job does not read again.
+let licenceFiles = "$(find /usr/share/common-licenses -type f | sort)"
+
 /// What coreutils count, as `word TAB count`, sorted. `tr` makes an empty word of leading white
 /// space; it is no word and filtered out.
 func coreutilsWordCount(_ files: String) throws -> [UInt8] {

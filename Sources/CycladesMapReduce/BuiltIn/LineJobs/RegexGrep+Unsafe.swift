@@ -11,7 +11,9 @@ package struct GrepPattern: JobStep {
   let ignoresCase: Bool
 
   /// Whether it has what GNU grep takes for the edge of a word, and PCRE2 for a bracket.
-  package var hasWordEdges: Bool { !isLiteral && (text.contains("\\<") || text.contains("\\>")) }
+  fileprivate var hasWordEdges: Bool {
+    !isLiteral && ["\\<", "\\>"].contains(where: text.replacing("\\\\", with: "").contains)
+  }
 
   package init(_ text: String, isLiteral: Bool, ignoresCase: Bool) {
     (self.text, self.isLiteral, self.ignoresCase) = (text, isLiteral, ignoresCase)
@@ -26,7 +28,14 @@ struct RegexGrep: CombiningJob {
 
   private let matcher: Matcher
 
-  init(arguments: [String]) throws { matcher = try Matcher(GrepPattern(arguments: arguments)) }
+  init(arguments: [String]) throws {
+    let pattern = try GrepPattern(arguments: arguments)
+    guard !pattern.hasWordEdges else {
+      throw MapReduceError(
+        .usage, #"grep: \< and \> have two meanings; write \b for the edge of a word, or < and >"#)
+    }
+    matcher = try Matcher(pattern)
+  }
 
   func map(_ line: RawSpan, into output: inout Emitter<ByteString, Int>) throws {
     if try matcher.matches(line) { output.emit(line, 1) }

@@ -9,6 +9,8 @@ struct Condition {
   let passes: Outcomes
 
   var isEquality: Bool { passes.contains(.less) == passes.contains(.greater) }
+  /// Whether it asks for true or false, which programs write in any letter case.
+  var isTruth: Bool { quote == nil && isEquality && Bool(value.lowercased()) != nil }
   var bytes: [UInt8] { CellText.composed(Array(value.utf8)) }
 
   init(_ condition: String) throws {

@@ -1,4 +1,4 @@
-/// Refuses keys such as 1.1 and 1.10, which are two groups in CSV but would be one in Parquet.
+/// Refuses keys such as 1.1 and 1.10, which may be two versions or one number. 1 and 1.0 are one.
 final class DecimalKeyCheck {
   private let names: [String]
   private let group: PackedFields
@@ -20,10 +20,11 @@ final class DecimalKeyCheck {
     guard previous.starts(with: next[..<length]) else { return }
     for (name, (old, new)) in zip(names, zip(spellings(previous), spellings(next))) where old != new
     {
+      guard BigDecimal(Array(old.utf8))?.trimmed.scale ?? 0 > 0 else { continue }
       throw MapReduceError(
         .usage,
-        "column \(name.utf8.excerpt()) has the keys \(old) and \(new), which are one number in "
-          + "Parquet; choose with --type '\(name)=text' or --type '\(name)=number'")
+        "column \(name.utf8.excerpt()) has the keys \(old) and \(new), which are one number; "
+          + "choose with --type '\(name)=text' or --type '\(name)=number'")
     }
   }
 

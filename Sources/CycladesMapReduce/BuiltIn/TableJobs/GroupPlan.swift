@@ -9,7 +9,7 @@ struct GroupPlan {
     let read: (TableBatch) -> Column
     /// Set if the output shows a cell of the group as it was written, and not its value.
     var spelling: CopiedColumn?
-    /// Whether it is text that only Parquet output makes a decimal; see `DecimalKeyCheck`.
+    /// Whether it is text that is taken for decimals; see `DecimalKeyCheck`.
     var isGuessedDecimal = false
   }
 
@@ -82,6 +82,15 @@ struct GroupPlan {
     if table.output.isParquet, copy.type != .text {
       type = copy.type.isWideDecimal ? .number : copy.type
     }
+    if type == .text, try table.numberKeyType(of: name) != nil {
+      let (type, read) = try table.keys(of: name)
+      // In JSON Lines, the cells of CSV stay strings.
+      let isSpelled = type == .number || table.output.isJSON && !table.profile.isTyped
+      return keys.append(
+        Key(
+          name: name, type: type, read: read, spelling: isSpelled ? copy : nil,
+          isGuessedDecimal: type == .number && !table.profile.isTyped))
+    }
     guard type == .text else {
       let isSpelled =
         table.output.isParquet ? copy.type == .text : copy.type != type || type == .number
@@ -96,13 +105,7 @@ struct GroupPlan {
     let isTyped =
       table.nativeType(of: name) != nil
       || table.output.isJSON && table.profile.isTyped && table.types[name] == nil
-    // CSV writes null as the empty string, so they are one group.
-    let hasNull = table.output.isJSON
-    keys.append(
-      Key(name: name, type: type) {
-        let column = copy.read($0, keepsLiterals: isTyped)
-        return hasNull || !column.mayHaveNulls ? column : $0.text($0.index(name))
-      })
+    keys.append(Key(name: name, type: type) { copy.read($0, keepsLiterals: isTyped) })
   }
 
   private mutating func addKey(_ term: ColumnTerm, _ unit: DateUnit, _ table: TableRequest) throws {
@@ -112,9 +115,10 @@ struct GroupPlan {
       .year: .integer, .day: StoredType(kind: .date), .hour: StoredType(kind: .timestamp, scale: 6),
     ]
     if table.options.timeZone == nil, table.profile[name].hasSeveralZones {
-      warnings.append(
-        "column \(name.utf8.excerpt()) has different time zones in different files, and is grouped "
-          + "in UTC; choose with --time-zone")
+      throw MapReduceError(
+        .input,
+        "input '\(table.profile[name].storedIn)' has another time zone in column \(name.utf8.excerpt()) "
+          + "than other files; choose one with --time-zone")
     }
     var output = OutputColumn(name: term.title, type: types[unit] ?? .text)
     let profile = table.profile[name]
@@ -145,11 +149,14 @@ struct GroupPlan {
     let name = term.names[0]
     let types = try term.names.map { try table.keyType(of: $0) }
     if function == .distinct {
-      measures.append(Self.measure(CYC_DISTINCT, of: name, as: types[0]))
-      measures[measures.count - 1].result = .value(.integer)
+      let (type, read) = try table.keys(of: name)
+      measures.append(
+        Measure(
+          function: CYC_DISTINCT, input: type, read: { $0.withoutMissing(read($0), name) },
+          result: .value(.integer)))
     } else if function == .min || function == .max, term.formula == nil {
       try addExtreme(isLeast: function == .min, of: name, &column, table)
-    } else if let other = term.names.first(where: { table.types[$0] ?? .number != .number }) {
+    } else if let other = term.names.first(where: { table.types[$0]?.kind ?? .number != .number }) {
       throw MapReduceError(
         .usage, "--\(function) needs numbers, but --type says that \"\(other)\" has none")
     } else {
@@ -161,10 +168,7 @@ struct GroupPlan {
   private static func measure(_ function: cyc_function, of name: String, as type: StoredType)
     -> Measure
   {
-    Measure(function: function, input: type) {
-      (function == CYC_DISTINCT ? $0.exactFloats(name, as: type) : nil)
-        ?? $0.presentValues(name, as: type)
-    }
+    Measure(function: function, input: type) { $0.presentValues(name, as: type) }
   }
 
   private mutating func addExtreme(

@@ -62,7 +62,7 @@ internal import CCycladesRows
           small, rows.raw, key.raw, value.raw, UInt32(work.split), isLeft && plan.keepsUnmatched,
           &$0)
       }
-      if isLeft { work.memory.count(TableJoin.unmatched.index, Int(dropped)) }
+      if isLeft { work.memory.count(TableJoin.unmatched, Int(dropped)) }
     }
     try emit(keys, isLeft ? CYC_JOIN_LEFT : CYC_JOIN_RIGHT, value, rows)
     if formsLeft[side] > 0 { try emitForms(batch, keys, names.map(batch.index)) }
@@ -74,6 +74,7 @@ internal import CCycladesRows
     let table = plan.tables[row.table]
     let name = table.columns[key]
     let index = batch.index(name)
+    if plan.numberKeys.contains(key) { return batch.numberKeys(name, as: type) }
     if plan.areStored(key), let exact = batch.exactFloats(name, as: type) { return exact }
     if let spelling = plan.spelling(ofKey: key, side: row.table) {
       return batch.text(index, in: spelling)
@@ -110,7 +111,7 @@ internal import CCycladesRows
       let index = cells[key]
       canonical[key] = batch.text(index, editing: some) {
         let text = row[index].copied()
-        let date = row.rules(index).dates.read(row[index])
+        let date = row.rules(index).dates.format.read(row[index])
         let number = CellText.isNumber(text) ? (try? row.number(index)) ?? BigDecimal(text) : nil
         try row.replace(index) {
           if number == nil, date.isDate { return date.canonical.write(into: &$0) }

@@ -2,6 +2,8 @@
 struct JoinPlan {
   /// The type in which each key of the left table matches that of the right one.
   private(set) var keyTypes: [StoredType] = []
+  /// The keys that are numbers only by their cells.
+  private(set) var numberKeys: [Int] = []
   /// The columns of the output that come from the left table, and from the right one.
   let columns: [[CopiedColumn]]
   let tables: [TableRequest]
@@ -25,6 +27,7 @@ struct JoinPlan {
       },
     ]
     keyTypes = try left.columns.indices.map(keyType)
+    numberKeys = try left.columns.indices.filter(areNumbers)
   }
 
   /// The keys that may differ only in form: they match as text, and are not stored strings on both
@@ -50,9 +53,20 @@ struct JoinPlan {
     tables.allSatisfy { $0.nativeType(of: $0.columns[key], as: .number) != nil }
   }
 
+  /// Whether neither table gives a key a type, and both have only numbers in it.
+  private func areNumbers(_ key: Int) throws -> Bool {
+    try tables.allSatisfy {
+      try $0.numberKeyType(of: $0.columns[key]) != nil && !$0.profile[$0.columns[key]].mayBeVersions
+    }
+  }
+
   private func keyType(_ key: Int) throws -> StoredType {
     let names = tables.map { $0.columns[key] }
     let types = try zip(tables, names).map { try $0.keyType(of: $1) }
+    if try areNumbers(key) {
+      let guessed = try zip(tables, names).map { try $0.numberKeyType(of: $1) }
+      return guessed == [.integer, .integer] ? .integer : .number
+    }
     if types[0] == types[1] { return types[0] }
     if let side = types.firstIndex(where: \.isString), !types[1 - side].isString {
       // The type of one side decides for text of the other, unless that is strings or codes.

@@ -26,6 +26,9 @@ import Glibc
   /// The other forms that this key has in the right table.
   @safe @exclusivity(unchecked) private var forms: Set<[UInt8]> = []
   private var hasWarned = false
+  /// The left column of each key that is text; nil if the user has said so.
+  private let undeclaredKeys: [String?]
+  private let leftFile: String
   private let keyTypes: [StoredType]
 
   private enum Matches: Equatable {
@@ -37,6 +40,11 @@ import Glibc
   init(_ plan: JoinPlan, _ setup: JobSetup) {
     let rows = setup.writer(plan.columns.joined().map(\.output))
     lines = rows.isParquet ? nil : JoinLineWriter(plan, rows)
+    let left = plan.tables[0]
+    undeclaredKeys = plan.keyTypes.indices.filter { plan.keyTypes[$0] == .text }.map { key in
+      plan.tables.contains { $0.types[$0.columns[key]] != nil } ? nil : left.columns[key]
+    }
+    leftFile = left.profile[left.columns[0]].storedIn
     broadcast = setup.broadcast
     keyTypes = plan.keyTypes
     isLeftSmall = broadcast.last == 0
@@ -83,13 +91,13 @@ import Glibc
     case CYC_JOIN_RIGHT: try right.append(row, output.task)
     case CYC_JOIN_MATCHED: isMatched = true
     case CYC_JOIN_RIGHT_FORM: forms.insert(row.copied())
-    case CYC_JOIN_LEFT_FORM: check(row.copied(), output.memory)
+    case CYC_JOIN_LEFT_FORM: try check(row.copied(), output.memory)
     case CYC_JOIN_LEFT where isMatched: break
     case CYC_JOIN_LEFT where !right.isEmpty:
       try write(row, .chunk(chunk), &output) { try right.forEachRow(inChunk: chunk, $0) }
       chunk = chunk + 1 < right.chunkCount ? chunk + 1 : 0
     default:
-      if !forms.isEmpty { check(canonical, output.memory) }
+      if !forms.isEmpty { try check(canonical, output.memory) }
       output.count(TableJoin.unmatched)
       guard let nulls else { return }
       try write(row, .nulls, &output) { try $0(nulls.rawSpan) }
@@ -160,18 +168,24 @@ import Glibc
     }
   }
 
-  /// Warns if the right table has this left key only in other forms.
-  private func check(_ form: [UInt8], _ memory: PairMemory) {
-    guard !hasWarned else { return }
+  /// Throws if the right table has this number or date only in other forms. Other text gets a warning.
+  private func check(_ form: [UInt8], _ memory: PairMemory) throws {
     let others = right.isEmpty && !isMatched ? forms : forms.union([canonical])
     guard !others.contains(form), let other = others.min(by: { $0.lexicographicallyPrecedes($1) })
     else { return }
     let keys = [form, other].map {
       texts(ofKey: $0).joined(separator: [.comma]).map(\.self).excerpt()
     }
-    memory.warn(
-      "the left key \(keys[0]) and the right key \(keys[1]) differ only in form, and do not "
-        + "match; --type makes numbers and dates match by value")
+    let pair = "the left key \(keys[0]) and the right key \(keys[1]) differ only in form"
+    for (name, (left, right)) in zip(undeclaredKeys, zip(texts(ofKey: form), texts(ofKey: other))) {
+      guard let name, ColumnNames.fold(left.text) != ColumnNames.fold(right.text) else { continue }
+      let kind: ColumnKind = CellText.isNumber(Array(left)) ? .number : .date
+      throw MapReduceError(
+        .input,
+        "input '\(leftFile)', column \(name.utf8.excerpt()): \(pair); choose with --type "
+          + "'\(name)=\(kind)' or --type '\(name)=text'")
+    }
+    if !hasWarned { memory.warn("\(pair), and do not match") }
     hasWarned = true
   }
 }

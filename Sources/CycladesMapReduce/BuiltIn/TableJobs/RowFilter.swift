@@ -78,7 +78,8 @@ struct RowFilter {
     if type.columnKind == .date {
       return batch.convert(batch.dates(index, skipsWords: true), to: type, index)
     }
-    return isNative ? batch.values(name, as: type) : batch.text(index)
+    if isNative { return batch.values(name, as: type) }
+    return condition.isTruth && isGuessed ? batch.text(index, in: .lowercased) : batch.text(index)
   }
 
   private func compare(_ left: Column, _ right: Column, _ batch: TableBatch) {

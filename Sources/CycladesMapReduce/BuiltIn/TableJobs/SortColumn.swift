@@ -10,6 +10,8 @@ struct SortColumn {
     case ranked(StoredType)
     /// Null is the least value, as empty text is.
     case plain(StoredType)
+    /// Numbers that nobody declared.
+    case likelyNumber
     /// Dates that nobody declared. Words among them, such as "never", sort as text.
     case likelyDate
     /// Text whose first rows have no digits, so that dates may follow.
@@ -22,7 +24,14 @@ struct SortColumn {
     name = term.names[0]
     isDescending = term.isDescending ?? job.isDescending
     let profile = table.profile[name]
-    let asText = "column \"\(name)\" has dates among other text, and sorts as text (see --type)"
+    func mixed(_ kind: ColumnKind) -> MapReduceError {
+      MapReduceError(
+        table.profile.doubt,
+        "input '\(profile.storedIn)' has \(kind.plural) among other text in column "
+          + "\(term.names[0].utf8.excerpt()); choose with --type '\(term.names[0])=\(kind)' or --type "
+          + "'\(term.names[0])=text'")
+    }
+    let areCodes = profile.hasPadded && profile.shortest == profile.longest
     let type = try table.keyType(of: name, as: term.kind)
     if let kind = term.kind ?? table.types[name]?.kind {
       order = kind == .text ? .plain(type) : .ranked(type)
@@ -34,25 +43,36 @@ struct SortColumn {
       order = isQuantity || job.isNumeric ? .ranked(type) : .plain(type)
       if type.isString { warning = table.textOrderWarning(for: name) }
     } else if profile.partialDates * 2 > profile.values {
+      // Text that begins with its year is in order.
+      guard job.isNumeric || !profile.hasYearLast else { throw mixed(.date) }
       order = job.isNumeric ? .partialDate : .plain(.text)
-      warning = asText
     } else if job.isNumeric {
       order = .ranked(try table.rankingKind(of: name) == .date ? .instant : .number)
     } else if profile.values == profile.words, !table.profile.isComplete {
       order = .words
-    } else if (profile.dates - profile.months) * 2 < max(1, profile.values - profile.words) {
+    } else if profile.kind == .number && !areCodes || profile.currency != nil {
+      guard profile.numbers == profile.values || profile.currency != nil && profile.words == 0
+      else {
+        throw mixed(.number)
+      }
+      order = .likelyNumber
+    } else if (profile.dates - profile.months) * 2 < max(1, profile.values - profile.words),
+      profile.kind != .date || !profile.hasYearLast
+    {
       // Months, and seasons such as 2019-20, are in order as text.
       order = .plain(.text)
-      warning = table.textOrderWarning(for: name)
     } else {
-      order = profile.kind == .date ? .likelyDate : .plain(.text)
-      if profile.kind != .date { warning = asText }
+      guard profile.kind == .date || profile.dates + profile.words == profile.values else {
+        throw mixed(.date)
+      }
+      order = .likelyDate
     }
   }
 
   var fields: [PackedField] {
     switch order {
     case .ranked(let type): [.key(type, isDescending: isDescending, hasNullsLast: true)]
+    case .likelyNumber: [.key(.number, isDescending: isDescending, hasNullsLast: true)]
     case .partialDate: [.key(.text, isDescending: isDescending, hasNullsLast: true)]
     case .plain(let type): [.key(type, isDescending: isDescending)]
     case .words: [.key(.text, isDescending: isDescending)]
@@ -77,6 +97,7 @@ struct SortColumn {
       return [batch.text(index)]
     case .ranked(let type):
       column = batch.exactFloats(name, as: type) ?? batch.presentValues(name, as: type)
+    case .likelyNumber: column = batch.numbers(index, advice: " (see --type '\(name)=text')")
     case .partialDate:
       column = batch.rows.nullable(batch.text(index))
       batch.visit(0..<batch.rows.count) {

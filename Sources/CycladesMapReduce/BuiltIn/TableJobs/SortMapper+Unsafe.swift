@@ -2,7 +2,13 @@ internal import CCycladesColumns
 
 /// The map side of `TableSort`. With a limit, it keeps only so many rows of each group.
 @safe final class SortMapper: BatchMapper {
-  private let groups: [(name: String, type: StoredType)]
+  struct Group {
+    let name: String
+    let type: StoredType
+    let read: (TableBatch) -> Column
+  }
+
+  private let groups: [Group]
   private let order: [SortColumn]
   private let columns: [CopiedColumn]
   private let key: PackedFields
@@ -11,7 +17,7 @@ internal import CCycladesColumns
   private let top: OpaquePointer?
 
   init(
-    groups: [(name: String, type: StoredType)], order: [SortColumn], columns: [CopiedColumn],
+    groups: [Group], order: [SortColumn], columns: [CopiedColumn],
     limit: Int?, _ work: MapWork
   ) throws {
     self.groups = groups
@@ -34,8 +40,7 @@ internal import CCycladesColumns
   func map(_ batch: TableBatch) throws {
     let hasLimit = unsafe top != nil
     key.set(order.flatMap { $0.read(batch, dropsUnranked: hasLimit) }, from: groups.count)
-    key.set(
-      groups.map { batch.exactFloats($0.name, as: $0.type) ?? batch.keys($0.name, as: $0.type) })
+    key.set(groups.map { $0.read(batch) })
     value.set(columns.map { $0.read(batch) })
     batch.rows.select()
     guard hasLimit else { return try work.emit(batch.rows, key: key, value: value) }

@@ -108,7 +108,7 @@ private final class PointMapper: BatchMapper {
       _ = rows.takeIrregular()
       let before = rows.select()
       rows.keep(nulls: false, of: column)
-      work.memory.count(incomplete.index, before - rows.select())
+      work.memory.count(incomplete, before - rows.select())
       return column
     }
     batch.visit(0..<rows.count) { row in
@@ -131,6 +131,7 @@ private final class PointMapper: BatchMapper {
 /// Writes the `count` different points with the least hashes, which are a uniform sample.
 struct PointSample: TableJob {
   static let name = "kmeans.sample"
+  static var counters: [JobCounter] { [incomplete] }
   static var rowFormat: TableOutput.Format? { nil }
   static var ignoresOrder: Bool { true }
 

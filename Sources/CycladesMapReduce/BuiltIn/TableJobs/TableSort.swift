@@ -33,7 +33,10 @@ extension TableSort: TableJob {
   func task(_ setup: JobSetup) throws -> TaskCode {
     let table = setup.tables[0]
     let groupCount = table.columnCount(ofFirst: groups.count)
-    let grouped = try table.columns.prefix(groupCount).map { ($0, try table.keyType(of: $0)) }
+    let grouped = try table.columns.prefix(groupCount).map { name in
+      let keys = try table.keys(of: name)
+      return SortMapper.Group(name: name, type: keys.type, read: keys.read)
+    }
     let keys = try table.terms[groups.count..<groups.count + order.count].joined().map {
       try SortColumn($0, table, self)
     }
@@ -41,7 +44,7 @@ extension TableSort: TableJob {
       try CopiedColumn($0, of: table, keepsAllRows: limit == nil)
     }
     let writer = BatchWriter(copying: copies)
-    let group = PackedFields(grouped.map { .key($0.1) })
+    let group = PackedFields(grouped.map { .key($0.type) })
     var first = limit.map { FirstRows(limit: $0, of: group) }
     var task = TaskCode(columns: copies.map(\.output)) {
       TableMapper(

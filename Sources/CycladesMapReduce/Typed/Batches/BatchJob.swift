@@ -82,17 +82,18 @@ extension JobRegistry {
   @inlinable public mutating func register<Job: BatchJob>(_ job: Job.Type) {
     register(job, fields: BatchColumns.names(Job.columns), isOnBatches: true) { arguments in
       let task = TypedTask(try Job(arguments: arguments))
-      return task.code { work in
-        let totals = try BatchTotals<Job>(work)
+      return task.code { work, joinKeys in
+        let totals = try BatchTotals<Job>(work, joinKeys: joinKeys)
         var map = TypedMap { try totals.flush(isLast: $0) }
         map.batch = { reader in
           guard try totals.columns.load(reader) else { return }
+          totals.sink.joinKeys?.begin(nil)
           var output = BatchOutput(totals)
           try task.state.job.map(ColumnBatch(totals.columns), into: &output)
         }
-        map.secondRow = {
-          try task.state.job.map(second: $0.decode(Job.SecondRow.self)) {
-            try totals.sink.emit($0, $1)
+        map.secondRow = { reader in
+          try totals.sink.map(reader) {
+            try task.state.job.map(second: reader.decode(Job.SecondRow.self), emit: $0)
           }
         }
         return map

@@ -38,9 +38,9 @@ public struct BatchOutput<Job: BatchJob>: ~Copyable {
   @safe @exclusivity(unchecked) @usableFromInline var values: [Job.Value?] = []
   @usableFromInline var rowCount = 0
 
-  @inlinable init(_ work: MapWork) throws {
+  @inlinable init(_ work: MapWork, joinKeys: JoinKeys?) throws {
     columns = try BatchColumns(Job.columns)
-    sink = try PairSink(work) { Job.combine(&$0, $1) }
+    sink = try PairSink(work, joinKeys: joinKeys) { Job.combine(&$0, $1) }
   }
 
   @inlinable @inline(__always) func add(
@@ -74,6 +74,7 @@ public struct BatchOutput<Job: BatchJob>: ~Copyable {
   @inlinable func flush(isLast: Bool) throws {
     let bytes = columns.groupBytes + keys.count * (MemoryLayout<Job.Value?>.stride + 48)
     if isLast || bytes > 16 << 20 || !_isPOD(Job.Value.self) && rowCount > 1 << 16 {
+      sink.joinKeys?.begin(nil)
       for index in keys.indices {
         if let total = values[index] { try sink.emit(keys[index], total) }
       }

@@ -13,7 +13,14 @@ internal import FoundationEssentials
   /// The current row of the batch.
   @safe @exclusivity(unchecked) var number = 0
   /// An error that must end the job, although the row's `init(from:)` may have caught it.
-  @safe @exclusivity(unchecked) var doubt: MapReduceError?
+  @inline(__always) var doubt: MapReduceError? {
+    get { nested.doubt }
+    set { nested.doubt = newValue }
+  }
+  /// What the current row has read as missing. Its texts are noted only for a job with two tables.
+  @safe @exclusivity(unchecked) var gaps = JoinKeys.Gaps()
+  let nested: NestedRules
+  private let hasSecondTable: Bool
   let tree = ValueTree()
   private let slots: UnsafeMutablePointer<Slot>
   private let shapes: [ValueShape?]
@@ -43,7 +50,10 @@ internal import FoundationEssentials
     (self.batch, self.row) = (batch, row)
     hasDefaultMissing = row.missing.isDefault
     shapes = batch.types.map { $0.flatMap { $0.kind == .nested ? ValueShape($0) : nil } }
+    hasSecondTable = row.request.sources != 0..<Int.max
+    nested = NestedRules(row, OptionalProperties(row))
     tree.zone = batch.zone
+    tree.input = nested
     unsafe slots = .allocate(capacity: batch.width)
     for (cell, type) in batch.types.enumerated() {
       let isFolder = row.columns[cell] == nil && row.request.folderColumns.contains(row.names[cell])
@@ -113,7 +123,7 @@ internal import FoundationEssentials
   /// Where a format has null, the default words for a missing value are ordinary text.
   @usableFromInline func isNil(_ cell: Int, asText: Bool) -> Bool {
     switch unsafe slots[cell].source {
-    case .cell: return asText ? row.isNull(cell) : row.isMissing(cell)
+    case .cell: return asText ? isNull(cell) : row.isMissing(cell)
     case .json:
       if row.isLiteral(cell), row.byteCount(cell) == 0 { return true }
       if hasDefaultMissing, asText || row.isLiteral(cell) { return false }
@@ -124,20 +134,45 @@ internal import FoundationEssentials
     return (try? requireCell(cell)) != nil && row.isMissing(cell)
   }
 
+  @inline(__always) private func isNull(_ cell: Int) -> Bool {
+    do { return try row.isNull(cell) } catch {
+      doubt = error as? MapReduceError
+      return false
+    }
+  }
+
   // MARK: Text
 
   /// Null is the empty string, as it is in CSV.
   @usableFromInline func string(_ cell: Int) throws -> String {
     let source = unsafe slots[cell].source
     if source == .string {
-      guard unsafe isValid(slots[cell].stored) else { return "" }
-      return unsafe slots[cell].stored.string(number)
+      guard unsafe isValid(slots[cell].stored) else { return gap("") }
+      if hasDefaultMissing { return unsafe slots[cell].stored.string(number) }
     }
     try requireCell(cell)
     if source == .json, row.isLiteral(cell), isComposite(cell) {
       throw row.fault(cell, "is not text")
     }
-    return row.string(cell)
+    guard row.isMissing(cell) else { return row.string(cell) }
+    // A word such as "null" or "NA" may well be text, unless the user has named it.
+    let isMark = !hasDefaultMissing || source == .cell && firstByte(cell) == UInt8(ascii: "\\")
+    let text = isMark ? "" : row.string(cell)
+    return hasSecondTable && isNil(cell, asText: true) ? gap(text) : text
+  }
+
+  private func gap(_ text: String) -> String {
+    if hasSecondTable { gaps.texts.append(text) }
+    return text
+  }
+
+  /// Whether `string` may give something else than a cell's bytes in this batch, or note a gap.
+  func mayHaveGaps(_ cell: Int) -> Bool {
+    guard batch.types[cell] == nil else { return !hasDefaultMissing }
+    let suspects = batch.find(.missing, in: cell)
+    return hasSecondTable
+      ? !suspects.isEmpty
+      : suspects.contains { unsafe batch.cells[$0 * batch.width + cell].length > 0 }
   }
 
   private func isComposite(_ cell: Int) -> Bool {
@@ -152,7 +187,11 @@ internal import FoundationEssentials
   func strings(_ cell: Int) throws -> Column {
     if unsafe slots[cell].source == .string { return unsafe Column(slots[cell].stored, .text) }
     try requireCell(cell)
-    return batch.text(cell)
+    return batch.text(cell, editing: mayHaveGaps(cell) ? batch.find(.missing, in: cell) : []) {
+      if !hasDefaultMissing || firstByte(cell) == UInt8(ascii: "\\") {
+        try row.replace(cell) { _ in }
+      }
+    }
   }
 
   @usableFromInline func bool(_ cell: Int) throws -> Bool {
@@ -234,11 +273,11 @@ internal import FoundationEssentials
     return try unsafe batch.rows.narrowed(numbers(cell), places: places)
   }
 
-  @inline(never) private func irregular<Value>(_ cell: Int, _ read: () throws -> Value?) throws
+  @inline(never) private func irregular<Value>(_ cell: Int?, _ read: () throws -> Value?) throws
     -> Value?
   {
-    try requireCell(cell)
-    do { return try read() } catch let error as MapReduceError where error.code == .unproven {
+    if let cell { try requireCell(cell) }
+    do { return try read() } catch let error as MapReduceError where error.code != .job {
       doubt = error
       throw error
     }
@@ -313,6 +352,16 @@ internal import FoundationEssentials
   }
 
   func date(_ cell: Int) throws -> Date {
+    if !hasCheckedCalendar {
+      _ = try irregular(nil) { try JobZone.current?.checkDefaultCalendar() }
+      hasCheckedCalendar = true
+    }
+    return try instant(cell)
+  }
+
+  @safe @exclusivity(unchecked) private var hasCheckedCalendar = false
+
+  private func instant(_ cell: Int) throws -> Date {
     let column = try unsafe slots[cell].dates ?? loadDates(cell)
     guard unsafe isValid(column) else {
       try requireCell(cell)
@@ -338,7 +387,18 @@ internal import FoundationEssentials
     }
     if unsafe slots[cell].source != .nested {
       try requireCell(cell)
-      if !isComposite(cell) { return Duration(text: Array(row.string(cell).utf8)) }
+      if !isComposite(cell) {
+        let text = Array(row.string(cell).utf8)
+        guard let number = BigDecimal(text) else { return Duration(text: text) }
+        let name = row.names[cell]
+        return try irregular(cell) {
+          do throws(DateRules.Fault) {
+            return try Duration(number, name, row.request.types[name])
+          } catch {
+            throw row.fault(cell, error.reason, error.code)
+          }
+        }
+      }
     }
     do { return try tree.decode(Duration.self, at: node(cell)) } catch let error as DecodingError {
       throw nestedFault(cell, error)
@@ -388,9 +448,20 @@ internal import FoundationEssentials
     switch leaf {
     case .signed, .unsigned:
       let value = try whole(cell)?.mantissa(places: 0).flatMap { leaf.integer($0, as: type) }
+      if value == nil, let wide = type as? any FixedWidthInteger.Type, wide.bitWidth > 64 {
+        // The engine's own numbers have 38 digits.
+        return try checked(
+          try wide.init(string(cell)) as? Value, "an integer that fits its property")
+      }
       return try checked(value, "an integer that fits its property")
     case .float: return try checked(Float(fitting: double(cell)), "a number that fits its property")
     case .duration: return try checked(duration(cell), "a duration")
+    case .day: return sameType(try Day(instant(cell), in: batch.zone))
+    case .url where isLiteral(cell) == true && isComposite(cell),
+      .data where isLiteral(cell) == true && isComposite(cell):
+      do { return try tree.decode(type, at: node(cell)) } catch let error as DecodingError {
+        throw nestedFault(cell, error)
+      }
     case .url: return try checked(URL(string: string(cell)), "a URL")
     case .data where batch.types[cell]?.kind == .binary:
       guard unsafe isValid(slots[cell].stored) else { return sameType(Data()) }
@@ -416,14 +487,24 @@ internal import FoundationEssentials
   /// Called before each row.
   @inline(__always) func move(to number: Int) {
     self.number = number
-    if hasNodes { tree.removeAll() }
+    if hasNodes {
+      tree.removeAll()
+      nested.columns.removeAll(keepingCapacity: true)
+    }
+    if !gaps.isEmpty { gaps = JoinKeys.Gaps() }
     hasNodes = false
   }
 
   @safe @exclusivity(unchecked) private var hasNodes = false
 
-  /// Parses a nested value. Text has it as JSON.
+  /// Parses a nested value. Text has it as JSON, or as Python prints it.
   func node(_ cell: Int) throws -> Int32 {
+    let root = try parse(cell)
+    nested.columns.append((root, cell))
+    return root
+  }
+
+  private func parse(_ cell: Int) throws -> Int32 {
     if let shape = shapes[cell] {
       hasNodes = true
       guard unsafe isValid(slots[cell].stored) else { return tree.add() }
@@ -432,7 +513,7 @@ internal import FoundationEssentials
     }
     try requireCell(cell)
     let row = row
-    guard let node = tree.add(json: row[cell]) else {
+    guard let node = tree.add(json: row[cell]) ?? tree.add(literal: row[cell].copied()) else {
       throw row.fault(cell, "is not a list or an object in JSON")
     }
     hasNodes = true

@@ -85,6 +85,8 @@ internal import CycladesState
       unsafe column.validity == nil
     {
       unsafe entry = Entry(form: .doubles, values: column.values)
+    } else if type == String.self, cells.mayHaveGaps(cell) {
+      return
     } else if type == String.self, batch.types[cell] == nil {
       unsafe entry = Entry(form: .cells, values: batch.cells + cell, stride: batch.width)
     } else if type == String.self, let column = batch.storedColumn(cell), column.type.kind == .text,

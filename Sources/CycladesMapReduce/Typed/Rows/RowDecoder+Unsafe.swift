@@ -1,5 +1,5 @@
 /// The `Decoder` of a whole row.
-@safe struct RowDecoder: Decoder, SingleValueDecodingContainer {
+@safe struct RowDecoder: Decoder, WideSingleValueDecoding {
   /// The reader keeps a container that refers to it.
   private let owner: Unmanaged<RowReader>
   private let keyType: Any.Type?
@@ -134,7 +134,8 @@ private struct NamedColumns<Key: CodingKey>: RowContainer {
   var allKeys: [Key] {
     let own = row.reader.cells.row
     let all = own.request.properties == nil ? own.names : own.layout.names.all + own.names
-    var seen: Set<String> = []
+    // The members of a struct come with it.
+    var seen = Set(own.layout.members.map { own.layout.names.all[$0] })
     return all.filter { seen.insert($0).inserted }.compactMap(Key.init(stringValue:))
   }
 
@@ -154,7 +155,7 @@ private struct NamedColumns<Key: CodingKey>: RowContainer {
 }
 
 /// The `Decoder` of one cell.
-struct CellDecoder: Decoder, SingleValueDecodingContainer {
+struct CellDecoder: Decoder, WideSingleValueDecoding {
   let cells: CellReader
   let cell: Int
 
@@ -196,7 +197,7 @@ struct CellDecoder: Decoder, SingleValueDecodingContainer {
 }
 
 extension DecodingError.Context {
-  fileprivate init(_ error: MapReduceError, _ path: [any CodingKey]) {
+  init(_ error: MapReduceError, _ path: [any CodingKey]) {
     self.init(codingPath: path, debugDescription: error.message, underlyingError: error)
   }
 }

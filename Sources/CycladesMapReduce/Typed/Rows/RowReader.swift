@@ -16,29 +16,31 @@ public import CycladesState
   /// The container of these keys, which would otherwise be allocated for each row.
   let container = ContainerSlot()
   private let names: ColumnNames
-  private let memory: PairMemory
   private var others: [String: Int] = [:]
   private var suspected: Set<String> = []
   private let isJSON: Bool
 
-  init(_ batch: TableBatch, keyType: Any.Type?, memory: PairMemory) {
+  init(_ batch: TableBatch, keyType: Any.Type?) throws {
     let row = batch.row
     let names = ColumnNames(row.names)
     cells = CellReader(batch)
     properties = row.request.properties ?? []
-    bound = properties.map {
+    bound = properties.indices.map {
       row.request.column(ofProperty: $0, in: names, row.layout).flatMap(row.names.firstIndex) ?? -1
     }
     isFound = bound.map { _ in false }
     direct = DirectColumns(count: bound.count)
     isJSON = row.layout.isJSON
     readsLines = isJSON && keyType == nil
-    (self.names, self.keyType, self.memory) = (names, keyType, memory)
-    cells.tree.optionals = OptionalProperties(memory)
+    self.names = names
+    self.keyType = keyType
     for (property, cell) in zip(properties, bound) where cell >= 0 {
       let (name, all) = (row.names[cell], row.layout.names)
       if all.repeated.contains(name) || all.isAmbiguous(property: property) {
-        row.warn("of several columns \(name.utf8.excerpt()), the first is read", about: cell)
+        throw MapReduceError(
+          .input,
+          "input '\(row.file)' has several columns \(name.utf8.excerpt()) for the property \(property); "
+            + "rename all but one")
       }
     }
   }
@@ -92,9 +94,14 @@ public import CycladesState
       if direct.isUnknown(position) { loadDirect(position, as: Value.self) }
     }
     let cell = bound[position]
-    if cell < 0 || cells.isNil(cell, as: Value.self) { return nil }
+    if cell < 0 || cells.isNil(cell, as: Value.self) {
+      noteNil()
+      return nil
+    }
     do { return try cells.value(Value.self, cell) } catch { throw naming(position, error) }
   }
+
+  @usableFromInline func noteNil() { cells.gaps.hasNil = true }
 
   @usableFromInline func loadDirect(_ position: Int, as type: Any.Type) {
     if bound[position] >= 0 { direct.load(position, as: type, bound[position], cells) }
@@ -105,15 +112,13 @@ public import CycladesState
     isJSON && cells.isAbsent(cell) && cells.row.columns[cell] == nil
   }
 
-  /// Warns of an optional property, unless some row of the input has its column.
+  /// Notes whether the file has the column of an optional property.
   @usableFromInline func lookFor(_ position: Int) {
     let (name, cell) = (properties[position], bound[position])
     let isPresent = cell >= 0 && !lacksKey(cell)
     isFound[position] = isPresent || cell < 0
     guard isPresent || suspected.insert(name).inserted else { return }
-    memory.suspect(
-      "no input has a column for the optional property \"\(name)\", so it is always nil",
-      isRefuted: isPresent)
+    cells.nested.optionals.note(property: name, isPresent: isPresent)
   }
 
   @usableFromInline func noColumn(_ position: Int) -> any Error { noColumn(properties[position]) }
@@ -160,6 +165,8 @@ public import CycladesState
 struct RowKeys {
   let type: Any.Type
   let names: [String]
+  /// The `intValue` of each key, if all have one.
+  let positions: [Int]?
 
   /// Lets the row's `init(from:)` run until it asks for its container.
   init?<Row: Decodable>(of _: Row.Type) {
@@ -171,9 +178,10 @@ struct RowKeys {
     return nil
   }
 
-  private init(type: Any.Type, names: [String]) {
-    self.type = type
-    self.names = names
+  private init<Key: CodingKey>(_ keys: [Key]) {
+    type = Key.self
+    names = keys.map(\.stringValue)
+    positions = keys.allSatisfy { $0.intValue != nil } ? keys.compactMap(\.intValue) : nil
   }
 
   private struct Found: Error { var keys: RowKeys? }
@@ -184,7 +192,7 @@ struct RowKeys {
 
     func container<Key>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
       throw Found(
-        keys: PlainEnum.cases(of: type).map { RowKeys(type: type, names: $0.map(\.stringValue)) })
+        keys: PlainEnum.cases(of: type).map { RowKeys($0) })
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw Found() }

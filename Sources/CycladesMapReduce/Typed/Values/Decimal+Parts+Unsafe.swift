@@ -14,8 +14,29 @@ extension Decimal {
   private static let isNegative: UInt8 = 8
   private static let isCompact: UInt8 = 4
 
+  /// False for a Foundation with another layout, whose numbers then go by way of text.
+  static let hasKnownLayout =
+    MemoryLayout<Decimal>.size == MemoryLayout<Layout>.size
+    && ["4.5", "-4.5", "0", "700", "-0.0012345678901234567890123456789012345678"].allSatisfy {
+      text in
+      guard let parsed = Decimal(string: text), let exact = BigDecimal(Array(text.utf8))?.fixed,
+        let built = Decimal(laidOut: exact.mantissa, scale: exact.scale)
+      else { return false }
+      return unsafe withUnsafeBytes(of: parsed) { left in
+        unsafe withUnsafeBytes(of: built) { unsafe left.elementsEqual($0) }
+      }
+    }
+
   /// What `Decimal(string:)` gives for `mantissa / 10^scale`. Nil if the exponent does not fit.
   init?(mantissa: Int128, scale: Int) {
+    if Self.hasKnownLayout {
+      self.init(laidOut: mantissa, scale: scale)
+    } else {
+      self.init(string: "\(mantissa)e\(-scale)")
+    }
+  }
+
+  private init?(laidOut mantissa: Int128, scale: Int) {
     var (rest, exponent) = (mantissa.magnitude, -scale)
     if rest == 0 { exponent = 0 }
     while rest != 0, UInt64(exactly: rest).map({ $0 % 10 == 0 }) ?? (rest % 10 == 0) {
@@ -34,6 +55,7 @@ extension Decimal {
 
   /// Nil for NaN, and beyond 127 bits.
   var fixed: FixedDecimal? {
+    guard Self.hasKnownLayout else { return BigDecimal(Array(description.utf8))?.fixed }
     let parts = unsafe unsafeBitCast(self, to: Layout.self)
     let (a, b, c, d) = parts.mantissa
     let all = UInt128(a) | UInt128(b) << 32 | UInt128(c) << 64 | UInt128(d) << 96

@@ -2,7 +2,7 @@ internal import FoundationEssentials
 
 /// How a Swift type is coded, if not by its own `Codable` methods alone.
 enum LeafType: UInt8 {
-  case string, signed, unsigned, double, float, boolean, date, decimal, data, url, duration
+  case string, signed, unsigned, double, float, boolean, date, day, decimal, data, url, duration
   /// Collections whose order is arbitrary.
   case set, dictionary
   case other
@@ -18,7 +18,7 @@ enum LeafType: UInt8 {
       (.signed, [Int.self, Int8.self, Int16.self, Int32.self, Int64.self, Int128.self]),
       (.unsigned, [UInt.self, UInt8.self, UInt16.self, UInt32.self, UInt64.self, UInt128.self]),
       (.string, [String.self]), (.double, [Double.self]), (.float, [Float.self]),
-      (.boolean, [Bool.self]), (.date, [Date.self]), (.decimal, [Decimal.self]),
+      (.boolean, [Bool.self]), (.date, [Date.self]), (.day, [Day.self]), (.decimal, [Decimal.self]),
       (.data, [Data.self]), (.url, [URL.self]), (.duration, [Duration.self]),
     ]
     return Dictionary(

@@ -1,5 +1,5 @@
 /// A keyed container that decodes all optional properties by one method.
-protocol OptionalContainer: KeyedDecodingContainerProtocol {
+protocol OptionalContainer: WideKeyedDecoding {
   func optional<Value: Decodable>(_ type: Value.Type, _ key: Key) throws -> Value?
 }
 

@@ -54,6 +54,7 @@ final class ShapeProbe {
     case .float: return (StoredType(kind: .float, width: 32), 1 as Float)
     case .boolean: return (.boolean, false)
     case .date: return (Date.storedType, Date(timeIntervalSince1970: 0))
+    case .day: return (StoredType(kind: .date), Day(daysSince1970: 0))
     case .decimal:
       return (StoredType(kind: .decimal, width: 38, scale: decimalPlaces), 1 as Decimal)
     case .data: return (StoredType(kind: .binary), Data())
@@ -64,7 +65,7 @@ final class ShapeProbe {
   }
 }
 
-extension ShapeProbe: Decoder, SingleValueDecodingContainer {
+extension ShapeProbe: Decoder, WideSingleValueDecoding {
   var codingPath: [any CodingKey] { [] }
   var userInfo: [CodingUserInfoKey: Any] { [:] }
 
@@ -106,7 +107,7 @@ extension ShapeProbe: Decoder, SingleValueDecodingContainer {
   }
 }
 
-private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
+private struct Members<Key: CodingKey>: WideKeyedDecoding {
   let probe: ShapeProbe
 
   var codingPath: [any CodingKey] { [] }

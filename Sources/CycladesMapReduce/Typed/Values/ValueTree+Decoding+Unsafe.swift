@@ -2,9 +2,11 @@ internal import CCycladesRows
 internal import FoundationEssentials
 
 extension ValueTree {
-  @inline(__always) func decode<Value: Decodable>(_ type: Value.Type, at node: Int32) throws
-    -> Value
-  {
+  /// - Parameter isMember: Whether it is a member or an element, which in a job's input is read as a cell
+  ///   is. A type that tries one form after another must see that JSON's 7 is not "7".
+  @inline(__always) func decode<Value: Decodable>(
+    _ type: Value.Type, at node: Int32, isMember: Bool = false
+  ) throws -> Value {
     let kind = self[node].kind
     if type == Int.self, kind == .number, self[node].scale == 0,
       let number = Int(exactly: self[node].bits)
@@ -13,22 +15,31 @@ extension ValueTree {
     }
     if type == Double.self, kind == .double { return sameType(self[node].double) }
     if type == String.self, kind == .text { return sameType(string(self[node].bytes)) }
-    guard types[type] == .other, type != [Int].self else { return try decodeLeaf(type, at: node) }
+    guard types[type] == .other, type != [Int].self else {
+      return try decodeLeaf(type, at: node, isMember: isMember)
+    }
     return try Value(from: TreeDecoder(tree: self, node: node))
   }
 
-  @inline(never) private func decodeLeaf<Value: Decodable>(_ type: Value.Type, at node: Int32)
+  @inline(never) private func decodeLeaf<Value: Decodable>(
+    _ type: Value.Type, at node: Int32, isMember: Bool
+  )
     throws -> Value
   {
     func checked<Leaf>(_ value: Leaf?, _ name: StaticString) throws -> Value {
       guard let value else { throw mismatch(type, at: node, "\(name)") }
       return sameType(value)
     }
-    let (leaf, kind) = (types[type], self[node].kind)
+    let leaf = types[type]
+    let node = try input?.interpret(node, of: self, as: leaf, isMember: isMember) ?? node
+    let kind = self[node].kind
     switch leaf {
     case .signed, .unsigned:
-      if type == UInt128.self, kind == .digits {
-        return try checked(UInt128(string(self[node].bytes)), "an integer")
+      // The engine's own numbers have 38 digits.
+      if kind == .digits, let wide = type as? any FixedWidthInteger.Type,
+        let number = wide.init(string(self[node].bytes)) as? Value
+      {
+        return number
       }
       let isFloat = kind == .double || kind == .float
       let number = isFloat ? Int128(exactly: self[node].double) : fixed(node)?.mantissa(places: 0)
@@ -41,15 +52,18 @@ extension ValueTree {
       let word = self[node].isUntyped ? text(node).flatMap(CellText.boolean) : nil
       return try checked(kind == .boolean ? self[node].bits != 0 : word, "true or false")
     case .date: return try checked(date(node), "a date")
+    case .day: return try checked(date(node).map { Day($0, in: zone) }, "a date")
     case .decimal: return try checked(decimal(node), "a number of at most 38 digits")
     case .data where kind == .binary: return sameType(Data(bytes(self[node].bytes).copied()))
+    case .data where kind == .list: return sameType(Data(try decode([UInt8].self, at: node)))
     case .data: return try checked(text(node).flatMap { Data(base64Encoded: $0) }, "Base64")
-    case .url: return try checked(text(node).flatMap { URL(string: $0) }, "a URL")
+    case .url where kind != .record:
+      return try checked(text(node).flatMap { URL(string: $0) }, "a URL")
     case .duration where kind != .list: return try checked(duration(node), "a duration")
     case .other where kind == .list:
       var numbers: [Int] = []
       numbers.reserveCapacity(Int(self[node].count))
-      try forEachChild(of: node) { numbers.append(try decode(Int.self, at: $0)) }
+      try forEachChild(of: node) { numbers.append(try decode(Int.self, at: $0, isMember: true)) }
       return sameType(numbers)
     default: return try Value(from: TreeDecoder(tree: self, node: node))
     }
@@ -66,7 +80,7 @@ extension ValueTree {
   @inline(__always) fileprivate func isNil(_ node: Int32) -> Bool {
     switch self[node].kind {
     case .null: true
-    case .double, .float: self[node].double.isNaN && optionals != nil
+    case .double, .float: self[node].double.isNaN && input != nil
     default: false
     }
   }
@@ -80,7 +94,7 @@ extension ValueTree {
     }
   }
 
-  private func digits(_ node: Int32) -> String? {
+  func digits(_ node: Int32) -> String? {
     switch self[node].kind {
     case .number: BigDecimal(self[node].bits, scale: Int(self[node].scale)).description
     case .decimal: storedDecimal(node).description
@@ -119,12 +133,12 @@ extension ValueTree {
     if self[node].kind == .date { return Date(timeIntervalSinceReferenceDate: self[node].double) }
     guard self[node].kind == .text else { return nil }
     let date = DateFormat().read(bytes(self[node].bytes))
-    return date.isValid ? Date(date, zone: zone) : nil
+    return date.isValid ? Date(date, zone: zone) : Date(infinity: string(self[node].bytes))
   }
 
   private func duration(_ node: Int32) -> Duration? {
     if self[node].kind == .duration { return Duration(attoseconds: self[node].bits) }
-    return (digits(node) ?? text(node)).flatMap { Duration(text: Array($0.utf8)) }
+    return text(node).flatMap { Duration(text: Array($0.utf8)) }
   }
 }
 
@@ -163,7 +177,7 @@ struct TreeDecoder: Decoder {
   func singleValueContainer() -> any SingleValueDecodingContainer { self }
 }
 
-extension TreeDecoder: SingleValueDecodingContainer {
+extension TreeDecoder: WideSingleValueDecoding {
   func decodeNil() -> Bool { tree.isNil(node) }
 
   @inline(__always) func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
@@ -217,6 +231,12 @@ private struct Members<Key: CodingKey>: OptionalContainer {
     return found
   }
 
+  private var unreadNames: [String] {
+    guard let keys = PlainEnum.cases(of: Key.self) else { return [] }
+    let read = Set(keys.compactMap(find))
+    return tree.children(of: node).filter { !read.contains($0) }.map { tree.string(tree[$0].name) }
+  }
+
   @inline(__always) private func member(_ key: Key) throws -> Int32 {
     guard let child = find(key) else { throw noMember(key) }
     return child
@@ -233,16 +253,19 @@ private struct Members<Key: CodingKey>: OptionalContainer {
   @inline(__always) func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws
     -> Value
   {
-    try record.withTree { try $0.decode(type, at: member(key)) }
+    try record.withTree { try $0.decode(type, at: member(key), isMember: true) }
   }
 
   @inline(__always) func optional<Value: Decodable>(_ type: Value.Type, _ key: Key) throws -> Value?
   {
     let child = find(key)
     return try record.withTree { tree in
-      tree.optionals?.note(key.stringValue, isPresent: child != nil)
+      if let input = tree.input {
+        input.optionals.note(member: key.stringValue, isPresent: child != nil) { unreadNames }
+        if let child, input.isMissing(child, of: tree, as: tree.types[type]) { return nil }
+      }
       guard let child, !tree.isNil(child) else { return nil }
-      return try tree.decode(type, at: child)
+      return try tree.decode(type, at: child, isMember: true)
     }
   }
 
@@ -265,7 +288,7 @@ private struct Members<Key: CodingKey>: OptionalContainer {
   }
 }
 
-private struct Elements: UnkeyedDecodingContainer {
+private struct Elements: WideUnkeyedDecoding {
   let tree: ValueTree
   let node: Int32
   private var next: Int32
@@ -295,7 +318,7 @@ private struct Elements: UnkeyedDecodingContainer {
   }
 
   @inline(__always) mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-    try take { try $0.decode(type) }
+    try take { try $0.tree.decode(type, at: $0.node, isMember: true) }
   }
 
   mutating func nestedContainer<Nested>(keyedBy type: Nested.Type) throws
@@ -312,9 +335,11 @@ private struct Elements: UnkeyedDecodingContainer {
 }
 
 extension RawSpan {
-  /// Whether a name differs only in ASCII's letter case, blanks, hyphens and underscores.
+  /// Whether a name differs only in ASCII's letter case, blanks, hyphens, points and underscores.
   fileprivate func hasLetters(of name: String) -> Bool {
-    func isLetter(_ byte: UInt8) -> Bool { byte != .space && byte != .minus && byte != 0x5F }
+    func isLetter(_ byte: UInt8) -> Bool {
+      byte != .space && byte != .minus && byte != .point && byte != 0x5F
+    }
     var others = name.utf8.lazy.filter(isLetter).makeIterator()
     for offset in byteOffsets where isLetter(byte(offset)) {
       guard others.next()?.lowercased == byte(offset).lowercased else { return false }

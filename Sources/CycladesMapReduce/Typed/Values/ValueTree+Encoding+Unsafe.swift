@@ -34,6 +34,7 @@ extension ValueTree {
     case .float: set(node, .float, double: Double(sameType(value) as Float))
     case .boolean: set(node, .boolean, bits: sameType(value) ? 1 : 0)
     case .date: set(node, .date, double: (sameType(value) as Date).timeIntervalSinceReferenceDate)
+    case .day: set(node, text: (sameType(value) as Day).description)
     case .decimal: set(node, decimal: sameType(value))
     case .data: set(node, .binary, bytes: [UInt8](sameType(value) as Data).rawSpan)
     case .url: set(node, text: (sameType(value) as URL).absoluteString)
@@ -92,13 +93,13 @@ private struct TreeEncoder: Encoder {
   func singleValueContainer() -> any SingleValueEncodingContainer { self }
 }
 
-extension TreeEncoder: SingleValueEncodingContainer {
+extension TreeEncoder: WideSingleValueEncoding {
   func encodeNil() { tree[node].kind = .null }
 
   @inline(__always) func encode(_ value: some Encodable) throws { try tree.encode(value, at: node) }
 }
 
-private struct Members<Key: CodingKey>: KeyedEncodingContainerProtocol {
+private struct Members<Key: CodingKey>: WideKeyedEncoding {
   let record: RecordReference
 
   @inline(__always) private var tree: ValueTree { record.tree }
@@ -140,7 +141,7 @@ private struct Members<Key: CodingKey>: KeyedEncodingContainerProtocol {
   func superEncoder(forKey key: Key) -> any Encoder { encoder(key.stringValue) }
 }
 
-private struct Elements: UnkeyedEncodingContainer {
+private struct Elements: WideUnkeyedEncoding {
   let tree: ValueTree
   let node: Int32
 

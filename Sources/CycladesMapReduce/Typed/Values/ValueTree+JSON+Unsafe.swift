@@ -174,16 +174,22 @@ extension ValueTree {
   }
 
   private static func write(_ date: Date, into output: inout some ByteSink & ~Copyable) throws {
-    let time = (date.timeIntervalSince1970 * 1e6).rounded()
-    let seconds = (time / 1e6).rounded(.down)
+    if date.timeIntervalSince1970.isInfinite {
+      let text = Array((date < .distantPast ? #""-infinity""# : #""infinity""#).utf8)
+      return output.append(text.rawSpan)
+    }
     // Foundation's calendar is Julian before 1583, unlike that of the input. Only `distantPast` keeps its text.
-    guard (-62_167_219_200..<2.5e11).contains(seconds), date != .distantPast else {
+    guard (-62_167_219_200..<253_402_300_800).contains(date.timeIntervalSince1970),
+      date != .distantPast,
+      let time = date.microseconds
+    else {
       let text = Array(try JSON.encode(date).utf8)
       return output.append(text.rawSpan)
     }
+    let fraction = (Int(time) % 1_000_000 + 1_000_000) % 1_000_000
     var stamp = Timestamp()
-    stamp.seconds = Int64(seconds)
-    stamp.nanoseconds = UInt32(clamping: 1000 * Int(time - seconds * 1e6))
+    stamp.seconds = Int64((Int(time) - fraction) / 1_000_000)
+    stamp.nanoseconds = UInt32(1000 * fraction)
     stamp.precision = UInt8(CYC_DATE_SECOND)
     stamp.decimals = stamp.nanoseconds == 0 ? 0 : 6
     stamp.zone = UInt8(CYC_ZONE_Z)

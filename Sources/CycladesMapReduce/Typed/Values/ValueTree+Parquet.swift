@@ -56,7 +56,7 @@ extension ValueTree {
       var date = Date(
         units: type.kind == .date && abs(value) < 1 << 64 ? value * 86400 : value, scale: type.scale
       )
-      if !type.isUTC, let zone {
+      if !type.isUTC, let zone, date.timeIntervalSince1970.isFinite {
         let local = Int64(date.timeIntervalSince1970.rounded(.down))
         date += Double(zone.instant(ofLocal: local) - local)
       }
@@ -164,7 +164,14 @@ extension ValueTree {
     switch (type.kind, self[node].kind) {
     case (.boolean, .boolean): return self[node].bits
     case (.timestamp, .date):
-      value = date(node).flatMap { Int128(exactly: ($0.timeIntervalSince1970 * 1e6).rounded()) }
+      if self[node].double.isInfinite {
+        return self[node].double < 0 ? -Column.forever : Column.forever
+      }
+      value = Date(timeIntervalSinceReferenceDate: self[node].double).microseconds
+    case (.date, .text):
+      guard let day = Day(string(self[node].bytes)) else { throw unlike(node) }
+      return day.isInfinite
+        ? Int128(day.daysSince1970.signum()) * Column.forever : Int128(day.daysSince1970)
     case (.duration, .duration):
       let (whole, rest) = self[node].bits.quotientAndRemainder(dividingBy: 1_000_000_000)
       value = whole + rest / 500_000_000

@@ -46,7 +46,7 @@ internal import FoundationEssentials
   /// The zone of times without an offset.
   var zone: Zone?
   /// Set if the values are a job's input.
-  @safe @exclusivity(unchecked) var optionals: OptionalProperties?
+  @safe @exclusivity(unchecked) var input: NestedRules?
   @exclusivity(unchecked) private var nodes = UnsafeMutableBufferPointer<Node>.allocate(
     capacity: 64)
   @safe @exclusivity(unchecked) private var nodeCount = 0
@@ -117,8 +117,8 @@ internal import FoundationEssentials
 
   /// They have slack, and are valid until more are stored.
   @_lifetime(borrow self) @inline(__always) func bytes(_ range: Range<Int32>) -> RawSpan {
-    let span = unsafe RawSpan(
-      _unsafeStart: storage.bytes + Int(range.lowerBound), byteCount: range.count)
+    let first = unsafe storage.bytes + Int(range.lowerBound)
+    let span = unsafe RawSpan(_unsafeStart: first, byteCount: range.count)
     return unsafe _overrideLifetime(span, borrowing: self)
   }
 
@@ -236,65 +236,4 @@ struct PathKey: CodingKey {
 
   init(stringValue: String) { self.stringValue = stringValue }
   init(intValue: Int) { (stringValue, self.intValue) = (String(intValue), intValue) }
-}
-
-extension Date {
-  /// The instant of so many units since 1970.
-  init(units: Int128, scale: Int) {
-    guard scale <= 9, abs(units) < 1 << 100 else {
-      self = units < 0 ? .distantPast : .distantFuture
-      return
-    }
-    var (seconds, rest, unit) = (0, 0, 1)
-    for _ in 0..<scale { unit &*= 10 }
-    if let narrow = Int(exactly: units) {
-      // A division by a constant is a multiplication.
-      seconds =
-        scale == 6 ? narrow / 1_000_000 : scale == 9 ? narrow / 1_000_000_000 : narrow / unit
-      rest = narrow &- seconds &* unit
-    } else {
-      let parts = units.quotientAndRemainder(dividingBy: Int128(unit))
-      (seconds, rest) = (Int(clamping: parts.quotient), Int(parts.remainder))
-    }
-    if rest < 0 { (seconds, rest) = (seconds - 1, rest + unit) }
-    self.init(seconds: seconds, fraction: Double(rest) / Double(unit))
-  }
-
-  /// As DuckDB and PostgreSQL write it.
-  init?(infinity text: String) {
-    guard text == "infinity" || text == "-infinity" else { return nil }
-    self = text == "infinity" ? .distantFuture : .distantPast
-  }
-
-  init(seconds: Int, nanoseconds: Int) {
-    self.init(seconds: seconds, fraction: Double(nanoseconds) / 1e9)
-  }
-
-  /// The last microsecond of 9999, a common "valid until", must not be rounded into the year 10000.
-  @inline(__always) private init(seconds: Int, fraction: Double) {
-    let time = Double(seconds) + fraction
-    self.init(
-      timeIntervalSince1970: seconds == 253_402_300_799 ? min(time, 253_402_300_799.999) : time)
-  }
-
-  /// A time without an offset is in `zone`, or else in UTC.
-  init(_ date: Timestamp, zone: Zone?) {
-    let seconds = date.zone == 0 ? zone?.instant(ofLocal: date.seconds) : nil
-    self.init(seconds: Int(seconds ?? date.seconds), nanoseconds: Int(date.nanoseconds))
-  }
-}
-
-extension Duration {
-  /// Reads seconds, `HH:MM:SS.F`, or that after `N days ` as pandas writes it.
-  init?(text: [UInt8]) {
-    let words = text.split(separator: .space)
-    var seconds = words.last.flatMap { BigDecimal(clock: Array($0.trimmingPrefix("+".utf8))) }
-    if words.count > 1 {
-      guard words.count == 3, words[1].starts(with: "day".utf8), let days = Int32(words[0].text)
-      else { return nil }
-      seconds = seconds.map { $0 + BigDecimal(Int128(days) * 86400, scale: 0) }
-    }
-    guard let attoseconds = (seconds ?? BigDecimal(text))?.mantissa(places: 18) else { return nil }
-    self.init(attoseconds: attoseconds)
-  }
 }
