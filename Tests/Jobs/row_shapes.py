@@ -159,10 +159,10 @@ class RowShapes(JobTest):
                     texts = ("" if v is None else as_json(v) if isinstance(v, list | dict) else as_text(v) for v in cells)
                     writer.writerow([*texts, 1])
 
-    def read(self, shape, source, kind):
+    def read(self, shape, source, kind, *flags):
         output = self.folder / "out"
         command = [PROGRAM, shape, "--input", source, "--output", output, "--format", kind, "--overwrite", "--no-sync"]
-        result = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+        result = subprocess.run([*command, *flags], capture_output=True, text=True, timeout=300, check=False)
         self.assertEqual(result.returncode, 0, result.stderr)
         return output
 
@@ -189,7 +189,7 @@ class RowShapes(JobTest):
             ("nested", empty | {"grid": [[[2.0**62, float("nan")]]]}, {"grid": [[2**62, None]]}),
         ]:
             pq.write_table(pa.table(columns), self.folder / "floats.parquet")
-            [row] = pq.read_table(self.read(shape, self.folder / "floats.parquet", "parquet")).to_pylist()
+            [row] = pq.read_table(self.read(shape, self.folder / "floats.parquet", "parquet", "--absent", "item")).to_pylist()
             self.assertEqual({name: row[name] for name in expected}, expected)
 
     def test_every_format_gives_the_values_that_were_written(self):

@@ -88,7 +88,7 @@ class TableTest(JobTest):
             )
             self.assertNotIn("again", self.errors)
         line = table(rows).count("\n") + 1
-        self.refuses(table(rows) + "x,y\n", "groupby --sum n --split 1", f"line {line}:")
+        self.refuses(table(rows) + "x,y\n", "groupby --sum n --split 1 --quoting doubled", f"line {line}:")
 
     def test_a_table_inside_a_cell_is_not_taken_for_rows(self):
         rows = [["n", "text"], [1, "a"], [1, "a"], [2, ("5," + "b" * 200 + "\n") * 20000], [3, "c"]]

@@ -28,9 +28,12 @@ extension MapReduce {
     unsafe cyc_task_zone().pointee.map { unsafe Unmanaged.fromOpaque($0).takeUnretainedValue() }
   }
 
-  /// Lets each job set the default of `Calendar`. Call it at the start, because the first change of the
-  /// environment must not meet another thread's read.
-  static func takeOverProcess() { processZone.withLock { adopt("UTC", &$0) } }
+  /// Lets each job set the default of `Calendar`. Call it at the start, because a new variable
+  /// moves the environment under other threads. This value means what none does.
+  static func takeOverProcess() {
+    unsafe setenv("TZ", ":/etc/localtime", 0)
+    processZone.withLock { $0 = $0 ?? "" }
+  }
 
   private static func adopt(_ name: String, _ current: inout String?) {
     guard exchange(&current, with: name) != name else { return }
