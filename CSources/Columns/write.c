@@ -27,6 +27,20 @@ static bool is_formula(const cyc_cell_format *format, cyc_cell cell) {
     && !format->is_number(cell.bytes, cell.length);
 }
 
+INLINE bool may_be_word(const cyc_cell_format *format, const uint8_t *bytes, uint32_t length) {
+  return length <= 4 && format->quotes_words && ((*bytes | 0x20) == 'n' || *bytes == '\\');
+}
+
+// The defaults of `TableOptions.missing`.
+static bool is_word(cyc_cell cell) {
+  static const char *const words[] = {"NA", "N/A", "#N/A", "null", "NaN", "\\N"};
+  for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+    if (strlen(words[i]) == cell.length
+      && strncasecmp(words[i], (const char *)cell.bytes, cell.length) == 0) return true;
+  }
+  return false;
+}
+
 static bool needs_quotes(const cyc_cell_format *format, cyc_cell cell) {
   // Readers skip an empty line.
   if (cell.length == 0) {
@@ -38,6 +52,9 @@ static bool needs_quotes(const cyc_cell_format *format, cyc_cell cell) {
     if (byte == format->separator || byte == '"' || byte == '\n' || byte == '\r') return true;
     if (byte == ',' && format->is_alone) return true;
   }
+  bool is_suspect =
+    may_be_word(format, cell.bytes, cell.length) || (format->quotes_words && *cell.bytes == '#');
+  if (is_suspect && !(cell.flags & CYC_CELL_JSON) && is_word(cell)) return true;
   return format->is_doubtful && cyc_ambiguous_mark(cell) == '.';
 }
 
@@ -91,12 +108,14 @@ void cyc_write_rows(cyc_batch *batch, const cyc_column *columns, const cyc_cell_
   for (uint32_t row = 0, count = batch->count; row < count; row++) {
     for (uint32_t i = 0; i < width; i++) {
       const cyc_column *column = &columns[i];
-      if (LIKELY(plain[i] && column->offsets[row] != column->offsets[row + 1])) {
-        const int32_t start = column->offsets[row], end = column->offsets[row + 1];
-        *out = separator;
-        out += first + i > 0;
-        out = copy(out, (const uint8_t *)column->values + start, (size_t)(end - start));
-        continue;
+      if (LIKELY(plain[i])) {
+        const uint8_t *value = (const uint8_t *)column->values + column->offsets[row];
+        const uint32_t length = (uint32_t)(column->offsets[row + 1] - column->offsets[row]);
+        if (LIKELY(length > 0 && !may_be_word(&formats[i], value, length))) {
+          *out = separator;
+          out = copy(out + (first + i > 0), value, length);
+          continue;
+        }
       }
       cyc_cell cell = bytes_at(column, row);
       if (!cyc_is_valid(column, row)) cell.flags = CYC_CELL_JSON;

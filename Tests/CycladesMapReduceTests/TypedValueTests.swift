@@ -127,6 +127,16 @@ private func expectStop(
       sourceLocation: place)
   }
 
+  @Test func formsOfOtherPrograms() throws {
+    #expect(try read("v,w\n{},1\n\"{1,2}\",1\n") == [[Int](), [1, 2]])
+    #expect(try read("v,w\n\\x6162,1\n") == [Data("ab".utf8)])
+    #expect(try read("v,w\n-0.0,1\n", as: Double.self).map(\.sign) == [.minus])
+    #expect(try read("v\n1\n\n2\n") == [1, nil, 2])
+    let words = "v,w\n\"NA\",1\nNA,1\n\"null\",1\n\"\\N\",1\nbob,1\n"
+    #expect(try read(words) == ["NA", "", "null", "\\N", "bob"])
+    #expect(try read(words.replacing("\nNA,", with: "\n,")) == ["NA", nil, "null", "\\N", "bob"])
+  }
+
   @Test func cellsAndMembersHaveOneSetOfRules() throws {
     try expect(#""2""#, "3.0", #""$4""#, are: [2, 3, 4])
     #expect(try read(#"{"v":{"x":"N/A"}}"#) == [Gap(x: nil)])

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import duckdb
 import pyarrow.parquet as pq
-from support import CYCLADES, JobTest
+from support import CYCLADES, JobTest, parse
 from typed_columns import read
 from typed_tables import Case
 
@@ -29,9 +29,15 @@ def rows(case, program):
     return [line for index, part in enumerate(parts) for line in part.read_bytes().splitlines()[header and index > 0 :]]
 
 
+def only_quotes_differ(case, old, new):
+    """CSV has empty text, and text such as NA, in quotes."""
+    cells = [parse(b"\n".join(lines).decode(errors="surrogateescape")) for lines in (old, new) if case.output == "csv"]
+    return bool(cells) and cells[0] == cells[1]
+
+
 # Functions of a case and both results, one for each correction since the last release that CHANGELOG.md lists.
 # A job that the release refused may also succeed now.
-CORRECTIONS = []
+CORRECTIONS = [only_quotes_differ]
 
 
 class LastRelease(JobTest):

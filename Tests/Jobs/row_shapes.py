@@ -181,6 +181,18 @@ class RowShapes(JobTest):
             for found, wanted in zip(table.to_pylist(), expected, strict=True):
                 self.assertEqual(comparable(found), wanted, f"TABLE_FIRST_SEED={seed}, {kind}")
 
+    def test_the_zone_is_the_jobs(self):
+        at = pa.array([datetime(2024, 3, 30, 23, 30, tzinfo=UTC)], pa.timestamp("us", "Europe/Rome"))
+        pq.write_table(pa.table({"at": at, "day": at}), self.folder / "at.parquet")
+        for flags, key, day in (
+            ([], "30 23, 30 23", "2024-03-31"),
+            (["--time-zone", "America/New_York"], "30 19, 30 19", "2024-03-30"),
+            (["--time-zone", "+05:30", "--workers", "1"], "31 05, 31 5", "2024-03-31"),
+        ):
+            command = [PROGRAM, "clock", "--input", self.folder / "at.parquet", "--output", "-", *flags]
+            output = subprocess.check_output(command, env=os.environ | {"TZ": "Asia/Tokyo"}, timeout=300)
+            self.assertEqual(json.loads(output), {"key": key, "value": day})
+
     def test_stored_floats_are_the_integers_of_their_values(self):
         plain = {"full_name": ["a"], "small": [1.0], "share": [0.5], "single": [0.5], "is_paid": [True], "colour": ["red"]}
         empty = {"items": ["[]"], "waits": ["[]"], "tokens": ["[]"], "scores": ["{}"], "names": ["{}"]}
@@ -189,7 +201,8 @@ class RowShapes(JobTest):
             ("nested", empty | {"grid": [[[2.0**62, float("nan")]]]}, {"grid": [[2**62, None]]}),
         ]:
             pq.write_table(pa.table(columns), self.folder / "floats.parquet")
-            [row] = pq.read_table(self.read(shape, self.folder / "floats.parquet", "parquet", "--absent", "item")).to_pylist()
+            absent = ["--absent", "item", "--absent", "tags"]
+            [row] = pq.read_table(self.read(shape, self.folder / "floats.parquet", "parquet", *absent)).to_pylist()
             self.assertEqual({name: row[name] for name in expected}, expected)
 
     def test_every_format_gives_the_values_that_were_written(self):

@@ -58,6 +58,53 @@ class RightResultTest(JobTest):
         self.assertEqual(self.rows('"c"\n"DE"\nNA\n"FR"\n', "groupby --distinct c"), ["2"])
         self.assertEqual(self.rows("c,v\nDE,1\nNA,1\n,1\n", "groupby --distinct c"), ["2"])
 
+    def test_a_word_in_quotes_is_text(self):
+        r = '"k","v"\n"NA",1\nNA,10\n"DE",100\n'
+        self.assertEqual(self.rows(r, "groupby --by k --sum v"), [",10", "DE,100", '"NA",1'])
+        self.assertEqual(self.rows(r, "sort --by v"), ['"NA",1', ",10", "DE,100"])
+        late = '"k","v"\nNA,10\n' + '"DE",1\n' * 60_000 + '"NA",1\n'
+        self.assertEqual(self.rows(late, "groupby --by k --sum v"), [",10", "DE,60000", '"NA",1'])
+        json = '{"k":"null"}\n{"k":"N/A"}\n{"k":"bob"}\n{"k":null}\n'
+        self.assertEqual(self.rows(json, "groupby --distinct k"), ["3"])
+        self.assertEqual(self.rows(self.on(json, "groupby --by k --count"), "groupby --distinct k"), ["3"])
+        self.assertEqual(self.rows('"v"\n"1"\n"NA"\n', "groupby --where v=null --count"), ["1"])
+
+    def test_durations_and_percentages(self):
+        for cells in (
+            ["2 days 00:00:00", "10 days 00:00:00"],
+            ["9:05:00", "26:00:00", "100:00:00"],
+            ["12:30 AM", "9:05 AM", "10:00 AM", "12:30 PM", "1:00 PM"],
+            ["PT90S", "PT10M"],
+            ["-1%", "9.5%", "10%"],
+        ):
+            self.assertEqual(self.rows("k\n" + "\n".join(reversed(cells)), "sort --by k"), cells)
+        self.refuses("k\n10:00\n9:00\nopen\n", "sort --by k", "times", "--type")
+        self.assertEqual(self.rows("k\n10:00\n09:00\nopen\n", "sort --by k"), ["09:00", "10:00", "open"])
+        self.assertEqual(self.rows("k\n" + "10:00\n" * 60_000 + "open\n", "sort --by k")[-1], "open")
+        self.assertEqual(
+            self.rows("k,w\na,00:01:30\na,\na,100:00:00\n", "groupby --sum w --min w --mean w"),
+            ["100:01:30,00:01:30,50:00:45"],
+        )
+
+    def test_an_empty_line_is_the_null_of_one_column(self):
+        for content, count in (
+            ("k\n1\n\n2\n", 3),
+            ("k\n\n1\n\n", 3),
+            ("k\n1\n2\n\n", 2),
+            ("k\r\r\n1\r\r\n2\r\r\n", 2),
+            ("k\n\n1\n\n2\n\n3\n\n", 3),
+            ("k\n" + "1\n" * 500_000 + "\n" * 100_000 + "2\n", 600_001),
+        ):
+            self.assertEqual(self.rows(content, "groupby --count --sum k --split 1")[0].split(",")[0], str(count))
+
+    def test_forms_of_other_programs(self):
+        self.refuses('{"k":{"0":"a","1":"b"},"v":{"0":1,"1":2}}', "groupby --count", "orient='records'")
+        self.refuses("k,v\na,3\nb,3\nAll,6\n", "groupby --sum v", "--totals")
+        self.assertEqual(self.rows("k,v\na,3\nb,3\nall,5\n", "groupby --sum v"), ["11"])
+        self.assertEqual(self.rows("k,v\nt,1\nf,2\nTRUE,4\nx,8\n", "groupby --where k=true --sum v"), ["5"])
+        self.assertEqual(self.rows('"k" "v"\n"1" "a" 1.5\n"2" "a" 2\n', "groupby --by k --sum v"), ["a,3.5"])
+        self.assertEqual(self.rows("v\n$1.50\n $- \n", "groupby --sum v"), ["1.50"])
+
     def test_empty_text_is_not_null(self):
         content = 'k,v\n1,""\n2,\n3,x\n'
         self.assertEqual(self.on(content, "sort --by k"), content)

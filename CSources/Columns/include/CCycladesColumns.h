@@ -207,6 +207,9 @@ void cyc_bytes_free(cyc_bytes *buffer);
 intptr_t **cyc_task_counters(void);
 // The same for the task's time zone.
 void **cyc_task_zone(void);
+// Sets the default zone of `DateFormatter`, which reads TZ only when the process starts. Without a
+// name, it has that many seconds from UTC.
+void cyc_set_formatter_zone(const char *name, double offset);
 
 // The packed rows of the next batch of output.
 typedef struct {
@@ -241,6 +244,7 @@ typedef struct {
   bool is_alone;     // whether the table has no other column
   bool is_doubtful;  // whether to quote 1.200
   bool quotes_empty; // whether empty text is "", unlike null
+  bool quotes_words; // whether NA and the other default words for a missing value are text
   // If set, text that a spreadsheet would take for a formula is escaped, unless it is a number.
   bool (*is_number)(const uint8_t *text, uint32_t length);
   const uint8_t *prefix; // what precedes the cell, with slack

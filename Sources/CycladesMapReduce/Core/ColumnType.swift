@@ -41,4 +41,6 @@ struct OutputColumn {
   var isDoubtful = false
   /// Whether it tells null from empty text, which CSV then has as `""`.
   var quotesEmpty = false
+  /// Whether a word such as `NA` is text in it, which CSV then has in quotes.
+  var quotesWords = false
 }

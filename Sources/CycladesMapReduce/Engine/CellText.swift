@@ -91,6 +91,16 @@ struct MissingCells {
   }
 }
 
+extension BigDecimal {
+  /// The number of `12.5%` or `12,5 %`.
+  init?(percentage cell: RawSpan) {
+    guard !cell.isEmpty, cell.byte(cell.byteCount - 1) == UInt8(ascii: "%") else { return nil }
+    let text = Array(cell.copied().dropLast().text.trimmed.utf8)
+    guard let number = BigDecimal(text) ?? BigDecimal(text, mark: .comma) else { return nil }
+    self = number
+  }
+}
+
 extension RawSpan {
   @inline(__always) func allSatisfy(_ test: (UInt8) -> Bool) -> Bool {
     byteOffsets.allSatisfy { test(byte($0)) }

@@ -16,7 +16,9 @@ internal import CycladesReplication
     let separator = output.format == .tsv ? UInt8.tab : .comma
     let names = ColumnNames(columns.map(\.name)).all
     self.columns = zip(names, columns).map {
-      OutputColumn(name: $0, type: $1.type, isDoubtful: $1.isDoubtful, quotesEmpty: $1.quotesEmpty)
+      var column = $1
+      column.name = $0
+      return column
     }
     unsafe formats = .allocate(capacity: columns.count)
     for (index, name) in names.enumerated() {
@@ -31,7 +33,7 @@ internal import CycladesReplication
       unsafe formats[index] = cyc_cell_format(
         separator: isJSON ? 0 : separator, is_alone: columns.count == 1,
         is_doubtful: columns[index].isDoubtful, quotes_empty: columns[index].quotesEmpty,
-        is_number: nil, prefix: copy,
+        quotes_words: columns[index].quotesWords, is_number: nil, prefix: copy,
         prefix_length: UInt32(prefix.count))
       guard output.escapesFormulas else { continue }
       unsafe formats[index].is_number = {

@@ -82,6 +82,10 @@ extension ColumnProfile {
     currency = currency ?? later.currency
     hasColumnName = hasColumnName || later.hasColumnName
     hasBareEmpty = hasBareEmpty || later.hasBareEmpty
+    hasQuotedWord = hasQuotedWord || later.hasQuotedWord
+    clocks += later.clocks
+    hasUnevenClock = hasUnevenClock || later.hasUnevenClock
+    percentages += later.percentages
     hasZeroFraction = hasZeroFraction || later.hasZeroFraction
     hasFraction = hasFraction || later.hasFraction
     hasPaddedFraction = hasPaddedFraction || later.hasPaddedFraction

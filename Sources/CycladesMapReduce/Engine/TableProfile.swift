@@ -60,6 +60,13 @@ struct ColumnProfile: Codable, Hashable, Sendable {
 
   /// Whether a cell of separated values is empty and has no quotes.
   var hasBareEmpty = false
+  /// Whether one is a word for a missing value, but in quotes or as a string.
+  var hasQuotedWord = false
+
+  /// Durations and times of day, and whether the order of one's bytes may not be that of its value.
+  var clocks = 0
+  var hasUnevenClock = false
+  var percentages = 0
 
   // Numbers.
   var wholeDigits = 0

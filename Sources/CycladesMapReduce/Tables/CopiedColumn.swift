@@ -10,11 +10,17 @@ struct CopiedColumn {
   private let format: TableOutput
   /// Whether the rows that prove a decimal comma reach the output too.
   private let keepsProof: Bool
+  /// Whether a word for a missing value may be text in it.
+  private let hasWords: Bool
 
   init(_ name: String, of table: TableRequest, keepsAllRows: Bool = false) throws {
     self.name = name
     output = try table.outputColumn(name)
     output.quotesEmpty = true
+    let profile = table.profile[name]
+    let isText = table.givenKind(of: name) ?? profile.kind ?? .text == .text
+    hasWords = isText && MissingCells(table.options.missing).isDefault
+    output.quotesWords = hasWords && (table.profile.isTyped || profile.hasQuotedWord)
     declared = table.types[name]?.kind
     format = table.output
     keepsProof = keepsAllRows
@@ -36,9 +42,14 @@ struct CopiedColumn {
   func read(_ batch: TableBatch, keepsLiterals: Bool = true) -> Column {
     guard type == .text else { return checked(batch.values(name, as: type), batch) }
     let index = batch.index(name)
+    let row = batch.row
+    let words = hasWords && row.layout.dialect != nil ? batch.find(.missing, in: index) : []
+    func dropWord() throws {
+      if try hasWords && row.isNullBesideWord(index) { try row.replace(index) { _ in } }
+    }
     if format.isParquet {
       guard batch.types[index]?.isString != true else { return batch.values(name, as: type) }
-      return batch.text(index, options: batch.nullOption(index))
+      return batch.text(index, options: batch.nullOption(index), editing: words, dropWord)
     }
     // A declared type is checked, even though the cell keeps its spelling.
     if declared == .number { _ = batch.numbers(index) }
@@ -49,8 +60,11 @@ struct CopiedColumn {
     let nulls = !format.isJSON ? batch.nullOption(index) : keepsLiterals ? CYC_KEEP_NULLS : 0
     return batch.text(
       index, options: nulls | (keepsLiterals ? CYC_KEEP_LITERALS : 0),
-      editing: isStored ? [] : batch.find(.ambiguousMark, in: index)
-    ) { try clarify(batch.row, index) }
+      editing: isStored ? [] : batch.find(.ambiguousMark, in: index) + words
+    ) {
+      try dropWord()
+      try clarify(row, index)
+    }
   }
 
   /// In a finer unit than its file's, a time may exceed Parquet's 64 bits.

@@ -61,7 +61,10 @@ struct DateRules {
       let first = order == CYC_DAY_FIRST ? "day" : "month"
       throw Fault(reason: "is not a date with the \(first) first like the others (see --type)")
     default:
-      guard format.pattern == nil, let number = BigDecimal(text.copied())?.double,
+      if format.pattern != nil, CellText.isNumber(text.copied()) {
+        throw Fault(reason: "is not a date in the unit or format of --type")
+      }
+      guard let number = BigDecimal(text.copied())?.double,
         abs(number) >= 1e8
       else { throw Fault(reason: "is not a date (see --type and --missing)") }
       let unit = ["s", "ms", "us", "ns"][[1e11, 1e14, 1e17].count { abs(number) >= $0 }]

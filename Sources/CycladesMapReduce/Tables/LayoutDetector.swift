@@ -120,7 +120,16 @@ struct LayoutDetector {
       layout.rows.append(row)
     }
     guard !layout.rows.isEmpty else { throw refusal("has no line that is a valid JSON object") }
+    if lines.count == 1, Self.areColumns(layout.rows[0]) {
+      throw refusal("has its JSON by columns, as pandas writes it; use to_json(orient='records')")
+    }
     return layout
+  }
+
+  /// Whether all values are objects with the same row numbers as their keys.
+  private static func areColumns(_ values: [[UInt8]]) -> Bool {
+    let keys = values.map { TableSample.members(of: $0)?.map(\.name) ?? [] }
+    return keys.first?.first == "0" && keys.allSatisfy { $0 == keys[0] }
   }
 
   // MARK: Separated values
@@ -234,6 +243,18 @@ struct LayoutDetector {
     return (isHeader && looks != false ? candidate : reading.firstRow, isHeader)
   }
 
+  /// `rows` are those of a table with one column, from its header on.
+  private func emptyLines(in rows: ArraySlice<TableSample.Row>) -> TableLayout.EmptyLines {
+    let areEmpty = rows.map { $0.shape.end == 0 }
+    let alternate = areEmpty.indices.allSatisfy { areEmpty[$0] == ($0 % 2 == 1) }
+    // Python's csv module ends lines with CR CR LF on Windows.
+    let hasTwoReturns = rows.dropFirst().first.map {
+      sample.bytes[($0.start - 1)...].starts(with: "\r\r".utf8)
+    }
+    if alternate && rows.count > 6 || hasTwoReturns == true { return .ignored }
+    return areEmpty.reversed().drop { $0 }.contains(true) ? .null : .nullUnlessLast
+  }
+
   private func layout(_ reading: TableReading, first: Int, isHeader: Bool) -> TableLayout {
     let row = reading.rows[first]
     let data = reading.rows[(isHeader ? first + 1 : first)...].filter { !$0.isBlank }.map(\.cells)
@@ -243,6 +264,15 @@ struct LayoutDetector {
       isHeader
       ? wanted.names(in: row, width: reading.width) ?? row.cells.map(CellText.name)
       : [String](repeating: "", count: max(widest, reading.width))
+    // R's write.table has no name for its column of row names, and quotes both.
+    let below = reading.rows[first...].filter { !$0.isBlank }
+    if isHeader, !data.isEmpty, data.allSatisfy({ $0.count == row.cells.count + 1 }),
+      below.allSatisfy({ sample.bytes[$0.start] == .quote }),
+      data.contains(where: { $0.last != [] }), Set(data.map(\.first)).count == data.count,
+      data[0][0] == Array("1".utf8) || reading.dialect.separator == .space
+    {
+      names = [""] + row.cells.map(CellText.name)
+    }
     if options.shortRows == .fill {
       names += repeatElement("", count: max(0, reading.width - names.count))
     }
@@ -262,6 +292,7 @@ struct LayoutDetector {
     var layout = TableLayout(
       dialect: reading.dialect, names: ColumnNames(names), fieldCount: fieldCount, rows: data)
     layout.headerWidth = headerWidth
+    if isHeader, names.count == 1 { layout.emptyLines = emptyLines(in: reading.rows[first...]) }
     layout.hasAllRows = sample.isComplete && reading.rows.count < Self.rowCount
     layout.dialect?.trims = !options.isVerbatim
     if isHeader { layout.header = Array(sample.bytes[row.start...].prefix(Int(row.shape.end))) }

@@ -281,7 +281,11 @@ internal import CCycladesRows
     if skips, isLast, Self.beginsAsTotal(label) {
       return true
     }
-    guard Self.totals.contains(label), cells.contains(where: CellText.isQuantity),
+    // pandas labels its margins so, but it is also a common category.
+    let isMargin =
+      label == "all" && isLast && row.layout.hasAllRows && row.layout.rows.count > 2
+      && row.layout.maySumNeighbours(row.layout.rows.count - 1)
+    guard Self.totals.contains(label) || isMargin, cells.contains(where: CellText.isQuantity),
       cells.dropFirst().allSatisfy({
         CellText.isQuantity($0) || !$0.text.contains(where: \.isLetter)
       })

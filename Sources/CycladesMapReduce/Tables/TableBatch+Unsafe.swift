@@ -303,16 +303,25 @@ internal import CCycladesRows
   }
 
   /// Times of day or durations, in seconds.
-  private func clocks(_ index: Int) -> Column {
-    requireCells(index)
+  func clocks(_ index: Int) -> Column {
     let row = row
+    let profile = row.rules(index).profile
+    let isSampled = profile.clocks > 0 && !row.request.profile.isComplete
+    return quantities(index) {
+      guard let seconds = BigDecimal(duration: row[index].copied()),
+        !isSampled || profile.hasNanoseconds || seconds.trimmed.scale <= 6
+      else { throw row.fault(index, "is not HH:MM or HH:MM:SS", isSampled ? .unproven : .job) }
+      return seconds
+    }
+  }
+
+  /// The numbers that `read` makes of the cells that are not missing.
+  func quantities(_ index: Int, _ read: () throws -> BigDecimal) -> Column {
+    requireCells(index)
     var column = rows.nullNumbers()
     visit(0..<rows.count) {
       if row.isMissing(index) { return }
-      guard let seconds = BigDecimal(duration: row[index].copied()) else {
-        throw row.fault(index, "is not HH:MM or HH:MM:SS")
-      }
-      unsafe cyc_set_number(rows.raw, &column.raw, UInt32($0), seconds.description)
+      try unsafe cyc_set_number(rows.raw, &column.raw, UInt32($0), read().description)
     }
     return column
   }

@@ -25,6 +25,10 @@ struct TableLayout {
   var isEmpty = false
   /// The number of fields of the header, with the unnamed ones at its end.
   var headerWidth = 0
+  var emptyLines = EmptyLines.ignored
+
+  /// DuckDB, Polars and PostgreSQL write null as an empty line if it is the only cell of its row.
+  enum EmptyLines { case ignored, nullUnlessLast, null }
 
   static let encodingFault =
     "is not UTF-8; name the file's encoding, as in --encoding windows-1252"

@@ -71,7 +71,8 @@ internal import CCycladesRows
     let footer = row.options.totals == nil ? RowParser.footerBytes : 0
     let used = try mapWindow(
       parser, batch, &position, isLast: isLast,
-      endsFile: end >= members.segment.fileByteCount - footer)
+      endsFile: end >= members.segment.fileByteCount - footer,
+      endsData: isLast && end >= members.segment.fileByteCount)
     try mapper.flush(isLast: false)
     self.position = position
     if isLast { closeMember() } else { try keep(after: used, position) }
@@ -213,7 +214,7 @@ internal import CCycladesRows
   /// Maps the whole rows of the window, and returns their length.
   private func mapWindow(
     _ parser: RowParser, _ batch: TableBatch, _ position: inout InputPosition, isLast: Bool,
-    endsFile: Bool
+    endsFile: Bool, endsData: Bool
   ) throws -> Int {
     let (work, rows, filled) = (context.work, rows, filled)
     let window = unsafe UnsafePointer(
@@ -248,7 +249,10 @@ internal import CCycladesRows
       guard isLast || shape.is_terminated && (!isLastRow || offset == 0 || offset >= contentEnd)
       else { break }
       let text = unsafe RawSpan(_unsafeStart: start, byteCount: Int(shape.end))
-      if unsafe !parser.isBlank(start, text.byteCount) || keepsEmpty && shape.fields > 1,
+      let isNull =
+        text.isEmpty && row.layout.emptyLines != .ignored
+        && (row.layout.emptyLines == .null || !endsData || offset < contentEnd)
+      if unsafe !parser.isBlank(start, text.byteCount) || keepsEmpty && shape.fields > 1 || isNull,
         try !work.hasSkips || !work.skipIfKnownBad(text, at: offset + mark)
       {
         let place = cyc_row_place(start: UInt32(offset + mark), length: shape.end, line: next.line)

@@ -29,6 +29,14 @@ extension TableRequest {
     return profile[name].kind == .text ? nil : profile[name].kind
   }
 
+  /// The type of a column of text whose cells are all durations or times of day.
+  func spelledDuration(of name: String) -> StoredType? {
+    let column = profile[name]
+    guard column.clocks > 0, column.clocks == column.values else { return nil }
+    if case .duration = types[name] {} else if givenKind(of: name) != nil { return nil }
+    return StoredType(kind: .duration, scale: column.hasNanoseconds ? 9 : 6)
+  }
+
   /// The kind of a column whose least or greatest value is wanted. It is never guessed to be text,
   /// because the bytes of "$9" are greater than those of "$10".
   func rankingKind(of name: String) throws -> ColumnKind {
@@ -79,6 +87,17 @@ extension TableRequest {
   /// The zone whose calendar applies to a column. Nil for UTC.
   func calendar(of name: String) throws -> Zone? {
     try options.timeZone.map { try Zone($0) } ?? storedZone(of: name)
+  }
+
+  /// The same for a job that shows calendar days, which files with several zones leave open.
+  func singleCalendar(of name: String) throws -> Zone? {
+    if options.timeZone == nil, profile[name].hasSeveralZones {
+      throw MapReduceError(
+        .input,
+        "input '\(profile[name].storedIn)' has another time zone in column \(name.utf8.excerpt()) "
+          + "than other files; choose one with --time-zone")
+    }
+    return try calendar(of: name)
   }
 
   private func storedZone(of name: String) throws -> Zone? {

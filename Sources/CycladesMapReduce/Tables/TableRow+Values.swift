@@ -42,6 +42,12 @@ extension TableRow {
     }
     if let number = mark == nil ? point ?? comma : mark == .point ? point : comma { return number }
     if let infinity = BigDecimal(infinity: self[index]) { return infinity }
+    // An accountant's zero.
+    if let currency = rules.profile.currency,
+      [currency + "-", "-" + currency].contains(cell.filter { !$0.isBlank }.text)
+    {
+      return BigDecimal(0, scale: 0)
+    }
     if let mark, point ?? comma != nil {
       throw fault(index, "is not a number with a decimal \(mark) (see --decimal)")
     }
@@ -89,16 +95,44 @@ extension TableRow {
     return rules.quotesEmptyText
   }
 
+  /// Whether a missing cell is a word in quotes, or a string in a format that has null.
+  func isQuotedWord(_ index: Int) -> Bool {
+    guard missing.isDefault, !self[index].allSatisfy(\.isBlank),
+      columns[index] != nil || !request.folderColumns.contains(names[index])
+    else { return false }
+    return layout.dialect == nil ? !isLiteral(index) : isQuoted(index)
+  }
+
+  /// Whether a cell is a word without quotes that must become null, so as not to equal the same word in
+  /// quotes. R writes Namibia and a missing country so.
+  func isNullBesideWord(_ index: Int) throws -> Bool {
+    guard byteCount(index) > 0, isMissing(index), isText(index) else { return false }
+    let isKnown = rules(index).profile.hasQuotedWord
+    guard isQuotedWord(index) else { return try isKnown && isNull(index) }
+    if !isKnown { try request.profile.requireComplete(fault(index, "is text").message) }
+    return false
+  }
+
+  private func isText(_ index: Int) -> Bool {
+    request.types[names[index]]?.kind ?? rules(index).profile.kind ?? .text == .text
+  }
+
   private func isWord(_ index: Int) throws -> Bool {
     let cell = self[index]
-    guard missing.isDefault, cell.allSatisfy({ ($0 & 0xDF).isUppercase }) else { return false }
+    guard missing.isDefault, isText(index) else { return false }
     let rules = rules(index)
     let profile = rules.profile
-    guard request.types[names[index]]?.kind ?? profile.kind ?? .text == .text else { return false }
+    if isQuotedWord(index) {
+      if profile.values == 0 {
+        try request.profile.requireComplete(fault(index, "is text").message)
+      }
+      return true
+    }
+    guard cell.allSatisfy({ ($0 & 0xDF).isUppercase }) else { return false }
     let isCode = cell.byteCount == 2 && profile.codes * 2 > profile.values
     let isName = cell.byte(1) > 0x60 && !cell.byte(cell.byteCount - 1).isUppercase
     guard cell.byte(0).isUppercase, isCode || isName else { return false }
-    if layout.dialect == nil || isQuoted(index) || profile.hasBareEmpty { return true }
+    if layout.dialect == nil || profile.hasBareEmpty { return true }
     // The file has another word for what is missing.
     if rules.missingWords.contains(where: { !cell.equals($0) }) { return true }
     // R quotes all text, and writes NA without quotes.

@@ -108,6 +108,7 @@ final class TableSurvey: BatchMapper {
           if row.byteCount(index) == 0, row.layout.dialect != nil, !row.isQuoted(index) {
             column.hasBareEmpty = true
           }
+          column.hasQuotedWord = column.hasQuotedWord || row.isQuotedWord(index)
           return
         }
         column.add(row, index)
@@ -139,7 +140,7 @@ extension ColumnProfile {
       hasYearLast = hasYearLast || !cell.extracting(first: 4).allSatisfy(\.isDigit)
       return partialDates += 1
     }
-    guard date.isDate else { return addOtherNumber(row, index) }
+    guard date.isDate else { return addQuantity(cell) ? () : addOtherNumber(row, index) }
     dates += 1
     if date.precision == CYC_DATE_MONTH { months += 1 }
     evidence.formUnion(Evidence(rawValue: date.order))
@@ -147,6 +148,21 @@ extension ColumnProfile {
     hasZone = hasZone || date.zone != 0
     hasYearLast = hasYearLast || !cell.extracting(first: 4).allSatisfy(\.isDigit)
     hasNanoseconds = hasNanoseconds || date.nanoseconds % 1000 != 0
+  }
+
+  /// A percentage, a duration or a time of day.
+  private mutating func addQuantity(_ cell: RawSpan) -> Bool {
+    if BigDecimal(percentage: cell) != nil {
+      percentages += 1
+      return true
+    }
+    guard let seconds = BigDecimal(duration: cell) else { return false }
+    clocks += 1
+    hasNanoseconds = hasNanoseconds || seconds.trimmed.scale > 6
+    hasUnevenClock =
+      hasUnevenClock || cell.byteCount < 5 || cell.byte(2) != UInt8(ascii: ":")
+      || !cell.allSatisfy { ($0 >= .point && $0 <= UInt8(ascii: ":")) }
+    return true
   }
 
   private mutating func addPlainNumber(_ row: TableRow, _ index: Int) -> Bool {

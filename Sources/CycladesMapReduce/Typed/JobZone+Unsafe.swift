@@ -28,23 +28,26 @@ extension MapReduce {
     unsafe cyc_task_zone().pointee.map { unsafe Unmanaged.fromOpaque($0).takeUnretainedValue() }
   }
 
-  /// Lets each job set the default of `Calendar`. Call it at the start, because a new variable
+  /// Lets each job set the default of `Calendar` and `DateFormatter`. Call it at the start, because a new variable
   /// moves the environment under other threads. This value means what none does.
   static func takeOverProcess() {
     unsafe setenv("TZ", ":/etc/localtime", 0)
     processZone.withLock { $0 = $0 ?? "" }
   }
 
-  private static func adopt(_ name: String, _ current: inout String?) {
+  private func adopt(_ current: inout String?) {
+    let name = name ?? "UTC"
     guard exchange(&current, with: name) != name else { return }
-    unsafe setenv("TZ", name.first?.isLetter == true ? name : "GMT" + name, 1)
+    let isOffset = name.first?.isLetter != true
+    unsafe setenv("TZ", isOffset ? "GMT" + name : name, 1)
+    unsafe cyc_set_formatter_zone(isOffset ? nil : name, -Double(zone?.instant(ofLocal: 0) ?? 0))
     // What `NSTimeZone.resetSystemTimeZone` calls, which would need all of Foundation.
     _ = TimeZone._resetSystemTimeZone()
   }
 
   /// Runs a job's code.
   func enter<Result>(_ body: () throws -> Result) rethrows -> Result {
-    Self.processZone.withLock { if $0 != nil { Self.adopt(name ?? "UTC", &$0) } }
+    Self.processZone.withLock { if $0 != nil { adopt(&$0) } }
     let outer = unsafe cyc_task_zone().pointee
     unsafe cyc_task_zone().pointee = Unmanaged.passUnretained(self).toOpaque()
     defer { unsafe cyc_task_zone().pointee = outer }

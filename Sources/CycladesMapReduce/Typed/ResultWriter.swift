@@ -33,7 +33,7 @@ internal import CycladesReplication
     guard let shapes = places != nil ? probe() : isParquet ? Self.typedPair(probe()) : nil else {
       shapes = nil
       columns = zip(Self.names, [Job.Key.self, Job.Output.self] as [Any.Type]).map {
-        OutputColumn(name: $0, type: .of($1), quotesEmpty: true)
+        OutputColumn(result: $0, .of($1))
       }
       rows = setup.writer(columns)
       return
@@ -43,7 +43,7 @@ internal import CycladesReplication
       if case .record(let members) = shape { members } else { [(name: name, shape: shape)] }
     }
     rows = setup.writer(
-      all.map { OutputColumn(name: $0.name, type: $0.shape.storedType, quotesEmpty: true) })
+      all.map { OutputColumn(result: $0.name, $0.shape.storedType) })
     columns = rows.columns
     fields = columns.map { rows.isParquet ? $0.type : Self.printedType($0.type) }
     typed = BatchWriter(
@@ -189,5 +189,11 @@ internal import CycladesReplication
     for index in (0..<count).reversed() {
       packed.append(UInt8(truncatingIfNeeded: value >> (8 * index)))
     }
+  }
+}
+
+extension OutputColumn {
+  fileprivate init(result name: String, _ type: StoredType) {
+    self.init(name: name, type: type, quotesEmpty: true, quotesWords: type.isString)
   }
 }

@@ -193,7 +193,7 @@ struct TableFlags: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "A column's type: text, number, date, or date:FORMAT as in date:%d.%m.%y. Repeatable.",
+      "A column's type: text, number, date, date:FORMAT as in date:%d.%m.%y, or duration:UNIT. Repeatable.",
       valueName: "column=type"))
   var type: [String] = []
 

@@ -140,7 +140,7 @@ struct JoinCommand: AsyncParsableCommand {
     usage: "cyclades mapreduce join --left PATH --right PATH --on customer=id --output -",
     discussion: """
       The output has the left columns, then the right ones but for the key, in the order of the \
-      key. Keys compare as text unless Parquet or --type gives them a type, and a missing one \
+      key. Numbers, and keys with a type, compare by value. A missing key \
       matches nothing. A store has the columns 'key' and 'value'.
       """)
 

@@ -40,7 +40,9 @@ extension Condition {
     let text = bytes
     if cell == text { return .equal }
     let unequal: Outcomes = [.less, .greater]
-    if isTruth, cell.text.lowercased() == value.lowercased() { return unequal.union(.equal) }
+    if isTruth, CellText.boolean(cell.text) == CellText.boolean(value) {
+      return unequal.union(.equal)
+    }
     let dates = [cell, text].map { DateFormat().read(bytes: $0) }
     var typed: Outcomes
     if [cell, text].allSatisfy(CellText.isNumberOrAmount) {

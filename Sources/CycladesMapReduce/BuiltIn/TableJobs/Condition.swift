@@ -9,7 +9,7 @@ struct Condition {
   let passes: Outcomes
 
   var isEquality: Bool { passes.contains(.less) == passes.contains(.greater) }
-  /// Whether it asks for true or false, which programs write in any letter case.
+  /// Whether it asks for true or false, which programs spell in many ways.
   var isTruth: Bool { quote == nil && isEquality && Bool(value.lowercased()) != nil }
   var bytes: [UInt8] { CellText.composed(Array(value.utf8)) }
 

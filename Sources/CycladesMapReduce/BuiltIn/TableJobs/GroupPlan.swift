@@ -110,16 +110,10 @@ struct GroupPlan {
 
   private mutating func addKey(_ term: ColumnTerm, _ unit: DateUnit, _ table: TableRequest) throws {
     let name = term.names[0]
-    let calendar = try table.calendar(of: name)
+    let calendar = try table.singleCalendar(of: name)
     let types: [DateUnit: StoredType] = [
       .year: .integer, .day: StoredType(kind: .date), .hour: StoredType(kind: .timestamp, scale: 6),
     ]
-    if table.options.timeZone == nil, table.profile[name].hasSeveralZones {
-      throw MapReduceError(
-        .input,
-        "input '\(table.profile[name].storedIn)' has another time zone in column \(name.utf8.excerpt()) "
-          + "than other files; choose one with --time-zone")
-    }
     var output = OutputColumn(name: term.title, type: types[unit] ?? .text)
     let profile = table.profile[name]
     // Only instants tell the two hours apart that a zone repeats.
@@ -174,8 +168,9 @@ struct GroupPlan {
   private mutating func addExtreme(
     isLeast: Bool, of name: String, _ column: inout ResultColumn, _ table: TableRequest
   ) throws {
-    let kind = try table.rankingKind(of: name)
-    let native = table.nativeType(of: name)
+    let duration = table.spelledDuration(of: name)
+    let kind = try duration?.columnKind ?? table.rankingKind(of: name)
+    let native = duration ?? table.nativeType(of: name)
     let type = kind == .number ? .number : native ?? (kind == .date ? .writtenDate : .text)
     column.output.type = try native ?? table.storedType(of: name, as: kind)
     guard type.isString else {
@@ -199,10 +194,13 @@ struct GroupPlan {
     let raw = functions[function] ?? CYC_PERCENTILE
     let name = term.names[0]
     let calculator = term.formula.map { Calculator($0, names: term.names) }
+    let spelled = calculator == nil ? table.spelledDuration(of: name) : nil
+    let type = spelled ?? type
     // A percentile needs only the order of the values, which is cheapest in their own type.
     let keepsType = percent != nil && type.columnKind == .number && !table.profile[name].isWidened
     var measure =
       calculator.map { Measure(function: raw, input: .number, read: $0.run) }
+      ?? spelled.map { _ in Measure(function: raw, input: .number) { $0.clocks($0.index(name)) } }
       ?? Self.measure(raw, of: name, as: keepsType ? type : .number)
     measure.fraction = percent?.fixed.map {
       FixedDecimal(mantissa: $0.mantissa, scale: $0.scale + 2)

@@ -120,7 +120,7 @@ extension Condition {
     let given = table.givenKind(of: name)
     let isQuoted = quote != nil
     if given == .text { return text }
-    if isTruth, given == nil { return .constant(Constant(text: bytes.map(\.lowercased)), .text) }
+    if isTruth, given == nil { return .constant(try constant(of: .boolean, name, table), .boolean) }
     if let number, given == .number || !isQuoted && given == nil,
       number.isFinite || profile.kind == .number
     {

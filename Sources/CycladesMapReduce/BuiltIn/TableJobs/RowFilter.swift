@@ -79,7 +79,7 @@ struct RowFilter {
       return batch.convert(batch.dates(index, skipsWords: true), to: type, index)
     }
     if isNative { return batch.values(name, as: type) }
-    return condition.isTruth && isGuessed ? batch.text(index, in: .lowercased) : batch.text(index)
+    return type == .boolean ? batch.lenientValues(name, as: type) : batch.text(index)
   }
 
   private func compare(_ left: Column, _ right: Column, _ batch: TableBatch) {

@@ -12,6 +12,7 @@ struct SortColumn {
     case plain(StoredType)
     /// Numbers that nobody declared.
     case likelyNumber
+    case percentage
     /// Dates that nobody declared. Words among them, such as "never", sort as text.
     case likelyDate
     /// Text whose first rows have no digits, so that dates may follow.
@@ -24,6 +25,13 @@ struct SortColumn {
     name = term.names[0]
     isDescending = term.isDescending ?? job.isDescending
     let profile = table.profile[name]
+    func uneven(_ plural: String) -> MapReduceError {
+      MapReduceError(
+        table.profile.doubt,
+        "input '\(profile.storedIn)' has \(plural) among other text in column "
+          + "\(term.names[0].utf8.excerpt()); name that with --missing, or use --type "
+          + "'\(term.names[0])=text'")
+    }
     func mixed(_ kind: ColumnKind) -> MapReduceError {
       MapReduceError(
         table.profile.doubt,
@@ -33,7 +41,9 @@ struct SortColumn {
     }
     let areCodes = profile.hasPadded && profile.shortest == profile.longest
     let type = try table.keyType(of: name, as: term.kind)
-    if let kind = term.kind ?? table.types[name]?.kind {
+    if term.kind == nil, let duration = table.spelledDuration(of: name) {
+      order = .ranked(duration)
+    } else if let kind = term.kind ?? table.types[name]?.kind {
       order = kind == .text ? .plain(type) : .ranked(type)
     } else if table.givenKind(of: name) != nil, type.isString, job.isNumeric, job.limit == nil {
       // --numeric asks for the values that stored strings spell.
@@ -42,6 +52,11 @@ struct SortColumn {
       let isQuantity = type.columnKind == .number || type.kind == .duration
       order = isQuantity || job.isNumeric ? .ranked(type) : .plain(type)
       if type.isString { warning = table.textOrderWarning(for: name) }
+    } else if profile.hasUnevenClock, profile.clocks * 2 > profile.values {
+      throw uneven("times")
+    } else if profile.percentages * 2 > profile.values {
+      guard profile.percentages == profile.values else { throw uneven("percentages") }
+      order = .percentage
     } else if profile.partialDates * 2 > profile.values {
       // Text that begins with its year is in order.
       guard job.isNumeric || !profile.hasYearLast else { throw mixed(.date) }
@@ -72,7 +87,7 @@ struct SortColumn {
   var fields: [PackedField] {
     switch order {
     case .ranked(let type): [.key(type, isDescending: isDescending, hasNullsLast: true)]
-    case .likelyNumber: [.key(.number, isDescending: isDescending, hasNullsLast: true)]
+    case .likelyNumber, .percentage: [.key(.number, isDescending: isDescending, hasNullsLast: true)]
     case .partialDate: [.key(.text, isDescending: isDescending, hasNullsLast: true)]
     case .plain(let type): [.key(type, isDescending: isDescending)]
     case .words: [.key(.text, isDescending: isDescending)]
@@ -98,6 +113,13 @@ struct SortColumn {
     case .ranked(let type):
       column = batch.exactFloats(name, as: type) ?? batch.presentValues(name, as: type)
     case .likelyNumber: column = batch.numbers(index, advice: " (see --type '\(name)=text')")
+    case .percentage:
+      column = batch.quantities(index) {
+        guard let number = BigDecimal(percentage: row[index]) else {
+          throw row.fault(index, "is not a percentage", row.request.profile.doubt)
+        }
+        return number
+      }
     case .partialDate:
       column = batch.rows.nullable(batch.text(index))
       batch.visit(0..<batch.rows.count) {

@@ -156,9 +156,15 @@ internal import FoundationEssentials
     }
     guard row.isMissing(cell) else { return row.string(cell) }
     // A word such as "null" or "NA" may well be text, unless the user has named it.
-    let isMark = !hasDefaultMissing || source == .cell && firstByte(cell) == UInt8(ascii: "\\")
-    let text = isMark ? "" : row.string(cell)
+    let text = try isMark(cell) ? "" : row.string(cell)
     return hasSecondTable && isNil(cell, asText: true) ? gap(text) : text
+  }
+
+  /// Whether a missing cell is surely no text.
+  private func isMark(_ cell: Int) throws -> Bool {
+    guard hasDefaultMissing, unsafe slots[cell].source == .cell else { return !hasDefaultMissing }
+    if firstByte(cell) == UInt8(ascii: "\\"), !row.isQuoted(cell) { return true }
+    return try irregular(nil) { try row.isNullBesideWord(cell) } == true
   }
 
   private func gap(_ text: String) -> String {
@@ -188,9 +194,7 @@ internal import FoundationEssentials
     if unsafe slots[cell].source == .string { return unsafe Column(slots[cell].stored, .text) }
     try requireCell(cell)
     return batch.text(cell, editing: mayHaveGaps(cell) ? batch.find(.missing, in: cell) : []) {
-      if !hasDefaultMissing || firstByte(cell) == UInt8(ascii: "\\") {
-        try row.replace(cell) { _ in }
-      }
+      if try row.isMissing(cell) && isMark(cell) { try row.replace(cell) { _ in } }
     }
   }
 
@@ -324,7 +328,7 @@ internal import FoundationEssentials
     if unsafe isValid(column) {
       let value = unsafe column.values.assumingMemoryBound(to: Double.self)[number]
       let isNegativeZero =
-        value == 0 && isLiteral(cell) == true && firstByte(cell) == .minus
+        value == 0 && batch.types[cell] == nil && firstByte(cell) == .minus
       return isNegativeZero ? -0.0 : value
     }
     guard let value = try irregular(cell, { try row.double(cell) }) else {
@@ -360,6 +364,24 @@ internal import FoundationEssentials
   }
 
   @safe @exclusivity(unchecked) private var hasCheckedCalendar = false
+
+  private var calendars: [Int: Zone?] = [:]
+
+  /// The zone in which an instant has its day.
+  private func calendar(_ cell: Int) throws -> Zone? {
+    guard batch.zone == nil, let own = batch.types[cell]?.zone, !own.isEmpty, own != "UTC" else {
+      return batch.zone
+    }
+    if let known = calendars[cell] { return known }
+    let (name, request) = (row.names[cell], row.request)
+    let zone = try irregular(nil) {
+      if request.isOneFile { return try Zone(own, of: "column \(name.utf8.excerpt())") }
+      try request.profile.requireComplete("the files may have different time zones")
+      return try request.singleCalendar(of: name)
+    }
+    calendars[cell] = .some(zone)
+    return zone
+  }
 
   private func instant(_ cell: Int) throws -> Date {
     let column = try unsafe slots[cell].dates ?? loadDates(cell)
@@ -456,7 +478,7 @@ internal import FoundationEssentials
       return try checked(value, "an integer that fits its property")
     case .float: return try checked(Float(fitting: double(cell)), "a number that fits its property")
     case .duration: return try checked(duration(cell), "a duration")
-    case .day: return sameType(try Day(instant(cell), in: batch.zone))
+    case .day: return sameType(try Day(instant(cell), in: calendar(cell)))
     case .url where isLiteral(cell) == true && isComposite(cell),
       .data where isLiteral(cell) == true && isComposite(cell):
       do { return try tree.decode(type, at: node(cell)) } catch let error as DecodingError {
@@ -466,7 +488,7 @@ internal import FoundationEssentials
     case .data where batch.types[cell]?.kind == .binary:
       guard unsafe isValid(slots[cell].stored) else { return sameType(Data()) }
       return unsafe sameType(Data(slots[cell].stored.bytes(number)))
-    case .data: return try checked(Data(base64Encoded: string(cell)), "Base64")
+    case .data: return try checked(Data(cell: string(cell)), "Base64")
     default:
       do { return try Value(from: CellDecoder(cells: self, cell: cell)) } catch let error
         as DecodingError
@@ -551,5 +573,20 @@ extension cyc_column {
   @inline(__always) func string(_ row: Int) -> String {
     let bytes = unsafe bytes(row)
     return unsafe String(utf8: bytes.baseAddress.unsafelyUnwrapped, count: bytes.count)
+  }
+}
+
+extension Data {
+  /// Reads Base64, or the hexadecimal that PostgreSQL writes after `\x`.
+  fileprivate init?(cell text: String) {
+    guard text.hasPrefix("\\x") else {
+      self.init(base64Encoded: text)
+      return
+    }
+    let digits = text.dropFirst(2).compactMap(\.hexDigitValue)
+    guard digits.count == text.utf8.count - 2, digits.count.isMultiple(of: 2) else { return nil }
+    self.init(
+      Swift.stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
+    )
   }
 }

@@ -170,7 +170,10 @@ struct TreeDecoder: Decoder {
     if tree[node].kind == .record, tree[node].scale == ValueTree.mapMark {
       return Elements(tree: tree, node: tree.alternating(node))
     }
-    guard tree[node].kind == .list else { throw tree.mismatch([Any].self, at: node, "a list") }
+    // PostgreSQL writes an empty array as {}.
+    guard tree[node].kind == .list || tree[node].kind == .record && tree[node].count == 0 else {
+      throw tree.mismatch([Any].self, at: node, "a list")
+    }
     return Elements(tree: tree, node: node)
   }
 
