@@ -58,7 +58,11 @@ class Year:
         app.save(self.queue[-1:], self.week, 2000)
         assert app.ask("next") == [str(min(app.model, key=lambda key: (app.model[key], str(key))))]
         app.await_marks()
-        return {"seconds": latency, "requests": sum("/log-" not in key for _, key in app.bucket.requests[requests:])}
+        made = app.bucket.requests[requests:]
+        # A week begins with a full copy. Whether its log outgrows that and brings a second depends on timing.
+        copies = sum(method == "PUT" and key.endswith("/complete") for method, key in made)
+        others = sum("/log-" not in key for _, key in made)
+        return {"seconds": latency, "copies": copies, "requests": others / max(1, copies)}
 
     def sizes(self):
         def resident(process):
@@ -132,7 +136,7 @@ def main():
         for month in range(1, options.months + 1):
             months.append(year.live_a_month(faults[month % 4] if month < options.months else None))
             print(f"month {month}:", ", ".join(f"{name} {value:,.2f}" for name, value in months[-1].items()), flush=True)
-        for name, factor in {"seconds": 3, "requests": 1.5, "memory": 1.5, "disk": 2, "archive": 2}.items():
+        for name, factor in {"seconds": 3, "copies": 2, "requests": 1.5, "memory": 1.5, "disk": 2, "archive": 2}.items():
             assert months[-1][name] <= factor * months[0][name], f"{name} has grown"
     print(f"{options.months} months match the model, and their costs are flat")
 

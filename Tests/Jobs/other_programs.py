@@ -43,10 +43,11 @@ class MixedFormats(TableTest):
         self.assertEqual(self.rows("groupby --by k"), ["Köln,2"])
         self.assertEqual(len(self.rows("join --on k", "--left in/b.csv --right in/a.parquet")), 1)
 
-    def test_a_late_code_makes_the_key_text(self):
+    def test_a_late_code_asks_for_the_type(self):
         self.write("left", "k\n" + "".join(f"{n}\n" for n in range(100, 90_000)) + "042\n")
         self.save("right", k=[42, 100])
-        self.assertEqual(self.rows("join --on k --header", JOIN), ["100"])
+        self.fails(f"join --on k --header {JOIN} --output -", '"042"', "--type")
+        self.assertEqual(self.rows("join --on k --header --type k=text", JOIN), ["100"])
 
     def test_stored_values_join_their_text(self):
         token = uuid.UUID(int=0xFACE << 90)
@@ -74,9 +75,9 @@ class MixedFormats(TableTest):
             self.save("in", at=pa.array([instant * 1000]).cast(pa.timestamp("ms", zone)))
             self.assertRegex(self.rows("groupby --min at")[0], r"^(9999-12-31 23:59:59|0000-01-01 00:00:00)Z$")
 
-    def test_null_and_empty_text_are_one_key_in_csv(self):
+    def test_null_and_empty_text_are_two_keys_in_csv(self):
         self.save("in", k=["", None, "a"], v=[1, 2, 4])
-        self.assertEqual(self.rows("groupby --by k --sum v"), [",3", "a,4"])
+        self.assertEqual(self.rows("groupby --by k --sum v"), [",2", '"",1', "a,4"])
 
     def test_a_missing_number_has_any_decimal_places(self):
         self.save("in", f=[-1.0, 4.0], d=[Decimal("-1.00"), Decimal("2.50")])
@@ -135,8 +136,8 @@ class OtherWriters(TableTest):
         self.save("in", {"pandas": json.dumps(pandas)}, q=[216], v=[1])
         self.rows("groupby --sum v")
         self.assertNotIn("warning", self.errors)
-        self.rows("sort --by v")
-        self.assertIn('"q" has pandas periods', self.errors)
+        self.fails("sort --by v --input in --output -", "pandas periods", "q=number")
+        self.rows("sort --by v --type q=number")
         self.assertIn('pandas index "row"', self.errors)
 
     def test_a_file_without_rows_has_no_say_in_types(self):

@@ -37,7 +37,9 @@ class Bucket(http.server.BaseHTTPRequestHandler):
             found = [entry.format(key, len(objects[key]), zlib.crc32(objects[key])) for key in keys if not deep.get(key)]
             folders = sorted({key[:end] for key, end in deep.items() if end})
             found += [f"<CommonPrefixes><Prefix>{folder}</Prefix></CommonPrefixes>" for folder in folders]
-            self.reply(200, f"<List>{''.join(found)}</List>".encode())
+            self.reply(200, f"<ListBucketResult><IsTruncated>false</IsTruncated>{''.join(found)}</ListBucketResult>".encode())
+        elif "uploads" in query and self.command == "GET":
+            self.reply(200, b"<ListMultipartUploadsResult><IsTruncated>false</IsTruncated></ListMultipartUploadsResult>")
         elif "uploads" in query:
             self.reply(200, b"<Upload><UploadId>1</UploadId></Upload>")
         elif self.command == "POST":
