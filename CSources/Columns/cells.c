@@ -78,6 +78,19 @@ INLINE int64_t digits_value(uint64_t word, uint32_t count) {
   return (int64_t)((word * (10000ull << 32 | 1)) >> 32);
 }
 
+bool cyc_parse_small_integers(cyc_batch *batch, cyc_cells cells, cyc_column *integers) {
+  cyc_column column = new_exact(batch, NULL, 0);
+  for (uint32_t row = 0, count = batch->count; row < count; row++) {
+    const cyc_cell cell = cell_at(cells, row);
+    if (cell.length == 0) return false;
+    const uint64_t word = load_word(cell.bytes) ^ '0' * ONES;
+    if (cell.length > leading_digits(word) || ((uint8_t)word == 0 && cell.length > 1)) return false;
+    set_exact(&column, row, digits_value(word, cell.length));
+  }
+  *integers = column;
+  return true;
+}
+
 // Like cyc_cell_decimal, without a branch on the number of digits, up to 8 on each side.
 INLINE cyc_decimal read_decimal(cyc_cell cell, uint8_t mark) {
   const uint32_t sign = cell.bytes[0] == '-', length = cell.length - sign;

@@ -34,7 +34,22 @@ number cyc_number_read(const char *text) {
   return n;
 }
 
+// Writes eight bytes, without a branch on the number of digits.
+INLINE char *write_small(uint32_t value, char *out) {
+  const uint64_t fours = value / 10000 | (uint64_t)(value % 10000) << 32;
+  const uint64_t hundreds = (fours * 10486) >> 20 & 0x7F0000007F;
+  const uint64_t pairs = hundreds | (fours - 100 * hundreds) << 16;
+  const uint64_t tens = (pairs * 103) >> 10 & 0x000F000F000F000F;
+  const uint64_t digits = tens | (pairs - 10 * tens) << 8;
+  const uint32_t zeros = (uint32_t)__builtin_ctzll(digits | 1ull << 56) / 8;
+  const uint64_t text = (digits + '0' * ONES) >> 8 * zeros;
+  memcpy(out, &text, 8);
+  out[8 - zeros] = 0;
+  return out + 8 - zeros;
+}
+
 char *cyc_number_write(number n, char *out) {
+  if (n.scale == 0 && (unsigned_wide)n.value < E9 / 10) return write_small((uint32_t)n.value, out);
   if (n.scale == BIG) return stpcpy(out, big_text(n));
   if (n.value < 0) *out++ = '-';
   unsigned_wide rest = magnitude(n.value);

@@ -75,6 +75,8 @@ typedef struct {
 #define CYC_BARE_IS_NULL 8u // an empty cell without quotes
 cyc_column cyc_parse_text(cyc_batch *batch, cyc_cells cells, uint32_t options);
 cyc_column cyc_parse_booleans(cyc_batch *batch, cyc_cells cells);
+// False unless every cell is one to eight digits, without a leading zero.
+bool cyc_parse_small_integers(cyc_batch *batch, cyc_cells cells, cyc_column *integers);
 
 typedef struct {
   uint8_t mark;       // the decimal mark, or 0 if every cell is irregular

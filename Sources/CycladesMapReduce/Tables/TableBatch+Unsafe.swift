@@ -211,6 +211,12 @@ internal import CCycladesRows
   /// any cell that contradicts them asks for a survey.
   func numberKeys(_ name: String, as type: StoredType) -> Column {
     let (index, row) = (index(name), row)
+    var plain = unsafe cyc_column()
+    if type == .integer, !row.missing.hasNumber,
+      unsafe cyc_parse_small_integers(rows.raw, cells(of: index), &plain)
+    {
+      return unsafe Column(plain, type)
+    }
     guard !row.request.profile.isComplete else { return keys(name, as: type) }
     visit(find(.code, in: index)) { _ in
       if row[index].isPadded || row[index].hasBareExponent {
