@@ -18,8 +18,6 @@ builder:
         - CycladesTransport
         - CycladesPaxos
         - CycladesStore
-        - CycladesSimulator
         - CycladesTesting
         - CycladesStatus
         - CycladesOperations
-        - CycladesMonitor

@@ -6,6 +6,11 @@ import PackageDescription
 // without it, so that a newer compiler's warning never breaks them.
 let strict = Context.environment["CYCLADES_STRICT"] != nil
 
+// The Makefile names further groups of targets in CYCLADES_EXTRAS. In this package they share its
+// builds of the libraries, and without the variable no dependent sees them.
+let extras = Context.environment["CYCLADES_EXTRAS"]?.split(separator: " ") ?? []
+let plantsBugs = extras.contains("bugs")
+
 let swiftSettings: [SwiftSetting] =
   [
     .swiftLanguageMode(.v6),
@@ -15,6 +20,7 @@ let swiftSettings: [SwiftSetting] =
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableExperimentalFeature("Lifetimes"),
   ] + (strict ? [.treatAllWarnings(as: .error)] : [])
+  + (plantsBugs ? [.define("PLANTED_BUGS")] : [])
 
 let cSettings: [CSetting] =
   [.enableWarning("all"), .enableWarning("extra"), .define("_GNU_SOURCE")]
@@ -30,13 +36,16 @@ func core(
     cSettings: cSettings + settings, linkerSettings: linked)
 }
 
-func library(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
-  .target(name: name, dependencies: dependencies, swiftSettings: swiftSettings)
+func library(_ name: String, _ dependencies: [Target.Dependency] = [], path: String? = nil)
+  -> Target
+{
+  .target(name: name, dependencies: dependencies, path: path, swiftSettings: swiftSettings)
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
+/// The tests of `make test` for the library `Cyclades<name>`.
+func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
   .testTarget(
-    name: name + "Tests", dependencies: [.byName(name: name)] + dependencies,
+    name: "Cyclades\(name)Tests", dependencies: dependencies, path: "Tests/Unit/" + name,
     swiftSettings: swiftSettings)
 }
 
@@ -88,7 +97,6 @@ let package = Package(
     .library(name: "CycladesState", targets: ["CycladesState"]),
     .library(name: "CycladesReplication", targets: ["CycladesReplication"]),
     .library(name: "CycladesOperations", targets: ["CycladesOperations"]),
-    .library(name: "CycladesMonitor", targets: ["CycladesMonitor"]),
     .library(name: "CycladesReplicated", targets: ["CycladesReplicated"]),
     .library(name: "CycladesActors", targets: ["CycladesActors"]),
     .library(name: "CycladesActorTesting", targets: ["CycladesActorTesting"]),
@@ -97,7 +105,6 @@ let package = Package(
     .library(name: "CycladesClient", targets: ["CycladesClient"]),
     .library(name: "CycladesMapReduce", targets: ["CycladesMapReduce"]),
     .library(name: "CycladesJobs", targets: ["CycladesJobs"]),
-    .library(name: "CycladesSimulator", targets: ["CycladesSimulator"]),
     .library(name: "CycladesStatus", targets: ["CycladesStatus"]),
     .library(name: "CycladesTesting", targets: ["CycladesTesting"]),
     .executable(name: "cyclades", targets: ["CycladesCommand"]),
@@ -203,17 +210,19 @@ let package = Package(
     core(
       "HTTP", [], [.define("CYCLADES_HTTP", .when(traits: ["HTTP"]))],
       linked: ["microhttpd", "gnutls"].map { .linkedLibrary($0, .when(traits: ["HTTP"])) }),
-    // Used only by tests.
-    core("Testing"),
 
     // The Swift libraries, lowest layer first. `make lint` checks these lists against the imports.
+    library("CycladesPlanted", path: plantsBugs ? "Tests/Simulation/Bugs" : nil),
     library("CycladesRing", ["CCycladesRing"]),
     library(
       "CycladesTransport",
-      ["CCycladesBuffer", "CCycladesReactor", logging, deque, lifecycle, metrics]),
+      [
+        "CCycladesBuffer", "CCycladesReactor", "CycladesPlanted", logging, deque, lifecycle,
+        metrics,
+      ]),
     // Helpers that the server, MapReduce and the tools share.
-    library("CycladesSupport", ["CycladesTransport"]),
-    library("CycladesPaxos", ["CCycladesWire"]),
+    library("CycladesSupport", ["CycladesTransport", "CycladesPaxos"]),
+    library("CycladesPaxos", ["CCycladesWire", "CycladesPlanted"]),
     library("CycladesStateMachine"),
     .macro(name: "CycladesMacros", dependencies: syntax, swiftSettings: swiftSettings),
     library(
@@ -226,31 +235,32 @@ let package = Package(
       "CycladesReplication",
       [
         "CycladesStateMachine", "CycladesTransport", "CycladesPaxos", "CCycladesWire",
-        "CCycladesRuns", logging, deque, lifecycle,
+        "CCycladesRuns", "CycladesPlanted", logging, deque, lifecycle,
       ]),
     library(
       "CycladesOperations",
       [
         "CycladesRing", "CycladesState", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", "CycladesSupport", logging,
+        "CycladesReplication", "CycladesSupport", "CycladesPlanted", logging,
       ]),
     .target(
-      name: "CycladesMonitor", dependencies: ["CycladesTransport", "CCycladesHTTP", logging],
+      name: "CycladesMonitor",
+      dependencies: ["CycladesTransport", "CCycladesHTTP", "CycladesSupport", logging],
       resources: ["html", "css", "js"].map { .embedInCode("Page/page." + $0) },
       swiftSettings: swiftSettings),
     library(
       "CycladesReplicated",
       [
         "CycladesStateMachine", "CycladesState", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", "CycladesOperations", "CycladesRing", monitor, logging, lifecycle,
+        "CycladesReplication", "CycladesOperations", "CycladesRing", "CycladesPlanted", monitor,
+        logging, lifecycle,
       ]),
     library(
       "CycladesActors",
       [
         "CycladesState", "CycladesTransport", "CycladesReplication", "CycladesReplicated",
-        "CycladesPaxos", "CycladesOperations", "CycladesSupport", "CCycladesMethods", logging,
-        deque, heap, trees,
-        lifecycle, tracing,
+        "CycladesPaxos", "CycladesOperations", "CycladesSupport", "CCycladesMethods",
+        "CycladesPlanted", logging, deque, heap, trees, lifecycle, tracing,
       ]),
     library(
       "CycladesActorTesting",
@@ -263,20 +273,20 @@ let package = Package(
       "CycladesStore",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesStateMachine",
-        "CCycladesRESP", "CCycladesScript", "CCycladesTable", deque,
+        "CCycladesRESP", "CCycladesScript", "CCycladesTable", "CycladesPlanted", deque,
       ]),
     library(
       "CycladesStatus",
       [
-        "CycladesStateMachine", "CycladesTransport", "CycladesOperations", "CycladesStore", deque,
-        logging,
+        "CycladesStateMachine", "CycladesTransport", "CycladesOperations", "CycladesStore",
+        "CycladesPlanted", "CycladesSupport", deque, logging,
       ]),
     library(
       "CycladesServer",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesOperations", "CycladesStore", "CycladesStatus", "CycladesSupport", logging, deque,
-        lifecycle,
+        "CycladesOperations", "CycladesStore", "CycladesStatus", "CycladesSupport",
+        "CCycladesOpenSSL", "CycladesPlanted", logging, deque, lifecycle,
       ]),
     library(
       "CycladesClient", ["CycladesTransport", "CCycladesRESP", logging, deque, lifecycle, tracing]),
@@ -285,34 +295,27 @@ let package = Package(
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
         "CycladesSupport", "CCycladesShuffle", "CCycladesRows", "CCycladesColumns", zlib, zstd,
-        archive, curl, pcre, crypto, logging, deque,
+        archive, curl, pcre, crypto, logging, deque, arguments,
       ]),
     // Connects MapReduce to the store, so that neither has to import the other.
     library(
       "CycladesJobs",
       [
-        "CycladesRing", "CycladesTransport", "CycladesReplication",
-        "CycladesStore", "CycladesStatus", "CycladesClient", "CycladesMapReduce",
-        logging,
+        "CycladesRing", "CycladesTransport", "CycladesReplication", "CycladesStore",
+        "CycladesStatus", "CycladesClient", "CycladesMapReduce", "CycladesSupport", logging,
       ]),
     library(
       "CycladesTesting",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
-        "CCycladesReplay", logging, heap,
-      ]),
-    library(
-      "CycladesSimulator",
-      [
-        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesTesting",
-        "CycladesStore", "CycladesServer", "CycladesClient", logging,
+        "CCycladesReplay", logging,
       ]),
     library(
       "Cyclades",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesReplicated", "CycladesStore", "CycladesServer", "CycladesClient",
-        "CycladesMapReduce", "CycladesJobs",
+        "CycladesMapReduce", "CycladesJobs", "CycladesActors",
       ]),
     // The subcommands that run no node of the store, which compile beside the server.
     library(
@@ -320,93 +323,103 @@ let package = Package(
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", "CycladesStatus", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
-        "CycladesSupport", "CycladesMonitor", "CycladesOperations", "CycladesState", logging, deque,
-        arguments,
+        "CycladesSupport", "CycladesMonitor", "CycladesOperations", "CycladesState",
+        "CycladesStateMachine", logging, deque, arguments,
       ]),
     .executableTarget(
       name: "CycladesCommand",
       dependencies: [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesOperations",
-        "CycladesStore",
-        "CycladesServer", "CycladesMapReduce", "CycladesSimulator",
-        "CycladesStatus", "CycladesSupport", "CycladesTools", "CycladesMonitor",
-        logging, arguments,
+        "CycladesStore", "CycladesServer", "CycladesMapReduce", "CycladesStatus", "CycladesSupport",
+        "CycladesTools", "CycladesMonitor", logging, arguments,
       ],
       swiftSettings: swiftSettings),
 
-    tests("CycladesRing"),
-    tests("CycladesTransport", ["CycladesSupport", "CCycladesTesting", logging]),
-    tests("CycladesPaxos", ["CycladesTesting"]),
-    tests("CycladesState", ["CycladesPaxos"]),
+    // Test equipment, which no product has.
+    .target(name: "CCycladesTesting", path: "Tests/Unit/CSupport", cSettings: cSettings),
+    library(
+      "CycladesGroupSimulator", ["CycladesPaxos", "CycladesPlanted", "CycladesTesting", heap],
+      path: "Tests/Simulation/Groups"),
+    library(
+      "CycladesSimulator",
+      [
+        "CycladesClient", "CycladesGroupSimulator", "CycladesPaxos", "CycladesReplication",
+        "CycladesServer", "CycladesStore", "CycladesTesting", "CycladesTransport", logging,
+      ], path: "Tests/Simulation/Nodes"),
+
+    tests("Ring", ["CycladesRing"]),
+    tests("Transport", ["CycladesSupport", "CCycladesTesting", "CycladesTransport", logging]),
+    tests("Paxos", ["CycladesTesting", "CycladesGroupSimulator", "CycladesPaxos"]),
+    tests("State", ["CycladesPaxos", "CycladesState"]),
     tests(
-      "CycladesReplication",
-      ["CycladesTransport", "CycladesPaxos", "CycladesSupport", "CCycladesWire", logging]),
+      "Replication",
+      [
+        "CycladesTransport", "CycladesPaxos", "CycladesSupport", "CCycladesWire", "CycladesPlanted",
+        "CycladesReplication", logging,
+      ]),
     tests(
-      "CycladesReplicated",
+      "Replicated",
       [
         "CycladesState", "CycladesRing", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", "CycladesOperations", "CycladesSupport", logging, lifecycle, metrics,
-        metricsTestKit,
+        "CycladesReplication", "CycladesOperations", "CycladesSupport", "CycladesReplicated",
+        logging, lifecycle, metrics, metricsTestKit,
       ]),
     tests(
-      "CycladesActors",
+      "Actors",
       [
         "CycladesActorTesting", "CycladesOperations", "CycladesPaxos", "CycladesReplication",
-        "CycladesState",
-        "CycladesSupport", "CycladesTransport", logging, metrics, metricsTestKit, tracing,
-        inMemoryTracing,
+        "CycladesState", "CycladesSupport", "CycladesTransport", "CycladesActors",
+        "CycladesPlanted", logging, metrics, metricsTestKit, tracing, inMemoryTracing,
       ]),
-    tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),
     tests(
-      "CycladesStore",
+      "Simulator",
+      ["CycladesTransport", "CycladesState", "CycladesTesting", "CycladesSimulator", logging]),
+    tests(
+      "Store",
       [
         "CycladesRing", "CycladesPaxos", "CycladesSimulator", "CycladesStateMachine",
-        "CycladesTransport",
+        "CycladesTransport", "CycladesStore",
       ]),
     tests(
-      "CycladesServer",
+      "Server",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
-        "CycladesClient", "CycladesOperations", "CycladesSupport", "CycladesStatus", logging,
-        tracing,
-        inMemoryTracing,
+        "CycladesClient", "CycladesOperations", "CycladesSupport", "CycladesStatus",
+        "CycladesServer", logging, tracing, inMemoryTracing,
       ]),
-    tests("CycladesClient"),
+    tests("Client", ["CycladesClient"]),
     tests(
-      "CycladesMapReduce",
+      "MapReduce",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesSupport",
-        "CycladesState", "CCycladesShuffle", "CCycladesTesting", logging,
+        "CycladesState", "CCycladesShuffle", "CCycladesTesting", "CycladesMapReduce", logging,
       ]),
     tests(
-      "CycladesJobs",
+      "Jobs",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesServer",
-        "CycladesClient", "CycladesMapReduce", logging,
+        "CycladesClient", "CycladesMapReduce", "CycladesJobs", logging, arguments,
       ]),
     tests(
-      "CycladesCommand",
+      "Command",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", "CycladesServer", "CycladesSupport", "CycladesTools", "CycladesMapReduce",
-        "CycladesStatus", "CycladesState", logging, arguments,
+        "CycladesStatus", "CycladesState", "CycladesCommand", logging, arguments,
       ]),
   ],
   cLanguageStandard: .gnu17
 )
 
-// The Makefile names further groups of targets in CYCLADES_EXTRAS. In this package they share its
-// builds of the libraries, and without the variable no dependent sees them.
-let extras = Context.environment["CYCLADES_EXTRAS"]?.split(separator: " ") ?? []
 let appSettings: [SwiftSetting] = [.swiftLanguageMode(.v6), .strictMemorySafety()]
 
-/// A program that can use only the public API. Its folder gives it its name.
+/// A program. Only a benchmark may use more than the public API, for its counters. Its folder gives it its name.
 func program(
   _ path: String, _ dependencies: [Target.Dependency] = [], _ settings: [SwiftSetting] = []
 ) -> Target {
   .executableTarget(
     name: path.split(separator: "/").dropFirst().joined(), dependencies: dependencies, path: path,
-    packageAccess: false, swiftSettings: appSettings + settings)
+    packageAccess: path.hasPrefix("Benchmarks"), swiftSettings: appSettings + settings)
 }
 
 /// A library for such programs.
@@ -432,7 +445,7 @@ if extras.contains("examples") {
     program(
       "Examples/Tour",
       ["CycladesRing", "CycladesTransport", "CycladesActors", "CycladesMapReduce", logging]),
-    program("Tests/RowShapes", ["CycladesMapReduce"]),
+    program("Tests/System/RowShapes", ["CycladesMapReduce"]),
     module("Examples/Bank/State", ["CycladesState"]),
     module("Examples/Manual", all + ["BankState", "CycladesActorTesting"]),
     program("Examples/Bank/InMemory", ["BankState", "CycladesState"]),
@@ -482,15 +495,16 @@ if extras.contains("benchmarks") {
   ]
 }
 
-if extras.contains("checks") {
+if extras.contains("checks") || extras.contains("slow-tests") {
   package.targets.append(
     .executableTarget(
       name: "cyclades-checks",
       dependencies: [
         "CycladesClient", "CycladesMapReduce", "CycladesPaxos", "CycladesReplication",
         "CycladesServer", "CycladesSimulator", "CycladesStatus", "CycladesStore", "CycladesTools",
-        "CycladesTransport", arguments, logging,
-      ], path: "Tests/Checks", swiftSettings: swiftSettings))
+        "CycladesTransport", "CycladesGroupSimulator", "CycladesPlanted", "CycladesTesting",
+        arguments, logging,
+      ], path: "Tests/System/Checks", swiftSettings: swiftSettings))
 }
 
 /// Tests that `make test` neither compiles nor runs. They use the helpers of its target of that name.
@@ -517,9 +531,15 @@ if extras.contains("medium-tests") {
         "CycladesTransport", arguments, logging,
       ]),
     medium(
-      "MapReduce", ["CCycladesShuffle", "CycladesMapReduce", "CycladesPaxos", "CycladesTransport"]),
+      "MapReduce",
+      [
+        "CCycladesShuffle", "CycladesMapReduce", "CycladesPaxos", "CycladesTransport",
+        "CycladesReplication",
+      ]),
     medium("Replicated", ["CycladesReplicated"]),
-    medium("Replication", ["CycladesPaxos", "CycladesReplication", "CycladesTransport"]),
+    medium(
+      "Replication",
+      ["CycladesPaxos", "CycladesReplication", "CycladesTransport", "CycladesPlanted"]),
     medium(
       "Server",
       [
@@ -537,7 +557,10 @@ if extras.contains("slow-tests") {
   package.targets += [
     slow(
       "Actors",
-      ["CycladesActorTesting", "CycladesActors", "CycladesSupport", "CycladesTransport", logging]),
+      [
+        "CycladesActorTesting", "CycladesActors", "CycladesSupport", "CycladesTransport",
+        "CycladesPlanted", logging,
+      ]),
     slow(
       "Command",
       [
@@ -557,16 +580,19 @@ if extras.contains("slow-tests") {
         "CycladesMapReduce", "CycladesPaxos", "CycladesReplication", "CycladesSupport",
         "CycladesTransport", logging,
       ]),
-    slow("Paxos", ["CycladesPaxos", "CycladesSimulator", "CycladesTesting"]),
+    slow("Paxos", ["CycladesPaxos", "CycladesGroupSimulator", "CycladesPlanted"]),
     slow(
       "Replicated",
       [
         "CycladesPaxos", "CycladesReplicated", "CycladesReplication", "CycladesState",
-        "CycladesTransport",
+        "CycladesTransport", "CycladesPlanted",
       ]),
     slow(
       "Replication",
-      ["CycladesPaxos", "CycladesReplication", "CycladesSupport", "CycladesTransport", logging]),
+      [
+        "CycladesPaxos", "CycladesReplication", "CycladesSupport", "CycladesTransport",
+        "CycladesPlanted", logging,
+      ]),
     slow("Ring", ["CycladesRing"]),
     slow(
       "Server",
@@ -574,7 +600,12 @@ if extras.contains("slow-tests") {
         "CycladesClient", "CycladesPaxos", "CycladesReplication", "CycladesServer", "CycladesStore",
         "CycladesSupport", "CycladesTransport", logging,
       ]),
-    slow("Simulator", ["CycladesSimulator", "CycladesState", "CycladesTesting"]),
+    slow(
+      "Simulator",
+      [
+        "CycladesSimulator", "CycladesState", "CycladesTesting", "CycladesPlanted",
+        "cyclades-checks", arguments,
+      ]),
     slow("Store", ["CycladesRing", "CycladesSimulator", "CycladesStateMachine", "CycladesStore"]),
     slow("Transport", ["CCycladesTesting", "CycladesTransport", logging]),
   ]

@@ -27,19 +27,6 @@ def failure(*command: str | Path) -> list[str]:
     return [result.stdout.strip() or f"error: {command[0]} failed"] if result.returncode != 0 else []
 
 
-def symbol_graphs(modules: Modules, name: str) -> Path:
-    folder = modules.products(name) / "symbols"
-    if not folder.exists():
-        partial = tempfile.mkdtemp(dir=folder.parent)
-        triple = json.loads(run("swiftc", "-print-target-info"))["target"]["triple"]
-        run(
-            *("swift-symbolgraph-extract", "-module-name", name, "-target", triple, "-output-dir", partial),
-            *("-minimum-access-level", "public", "-emit-extension-block-symbols", *modules.search_flags),
-        )
-        Path(partial).rename(folder)
-    return folder
-
-
 def unlisted_symbols(archive: Path, page: Path) -> list[str]:
     """DocC puts the symbols that no page lists into generated sections, without a warning."""
     landing = json.loads((archive / f"data/documentation/{page.stem.lower()}.json").read_text())
@@ -74,7 +61,7 @@ def convert(modules: Modules, name: str, scratch: Path) -> list[str]:
         return [f"error: the library {name} has no landing page. Add {page}."]
     archive = scratch / f"{name}.doccarchive"
     errors = failure(
-        *("docc", "convert", catalog, "--additional-symbol-graph-dir", symbol_graphs(modules, name)),
+        *("docc", "convert", catalog, "--additional-symbol-graph-dir", modules.symbol_graphs(name)),
         *("--warnings-as-errors", "--ide-console-output", "--output-path", archive),
     )
     return (errors or unlisted_symbols(archive, page)) + broken_examples(modules, catalog, scratch)

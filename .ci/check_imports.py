@@ -27,7 +27,7 @@ INCLUDE = re.compile(r'^\s*#\s*include\s+[<"]([^>"]+)', re.MULTILINE)
 
 def imports(target: Target) -> set[str]:
     sources = (MULTILINE_STRING.sub("", file.read_text()) for file in target.files("*.swift"))
-    return {name for source in sources for name in IMPORT.findall(source)} - TOOLCHAIN
+    return {name.replace("_", "-") for source in sources for name in IMPORT.findall(source)} - TOOLCHAIN
 
 
 def includes(target: Target) -> set[str]:

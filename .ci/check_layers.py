@@ -263,7 +263,7 @@ def module_problems(module: str, forbidden: list[str], imports: dict[str, set[st
 def main(package: Path) -> None:
     rules = tomllib.loads((package / RULES).read_text())
     modules = {
-        module.name: [Source(path, module) for path in sorted(module.rglob("*.swift"))]
+        module.name: [Source(path, module) for path in sorted(module.rglob("*.swift")) if path.parent != module / "Legacy"]
         for module in (package / "Sources").iterdir()
     }
     # check_imports.py makes sure that these are the dependencies in Package.swift.

@@ -4,10 +4,12 @@ Skipping function bodies makes a module take seconds instead of the minutes of a
 """
 
 import hashlib
+import json
 import os
 import shutil
 import subprocess
 import sys
+import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -24,7 +26,7 @@ def run(*command: str | Path) -> str:
     return result.stdout
 
 
-def dependency_modules(*manifests: Manifest) -> Path:
+def dependency_modules(manifest: Manifest) -> Path:
     """The folder with the modules of the other packages that the libraries import.
 
     DEPENDENCY_MODULES names one from an existing build with all traits. Otherwise SwiftPM builds a package that
@@ -34,7 +36,6 @@ def dependency_modules(*manifests: Manifest) -> Path:
         return Path(given).resolve()
     products = {
         f'.product(name: "{product}", package: "{package}")': manifest.packages[package]
-        for manifest in manifests
         for target in manifest.targets.values()
         if target.kind == "regular"
         for product, package in target.products.items()
@@ -83,6 +84,19 @@ class Modules:
         """Compiles a library. Returns a folder for files derived from it, which is emptied whenever it changes."""
         self._compile(name)
         return self.folder / f"{name}.products"
+
+    def symbol_graphs(self, name: str) -> Path:
+        """The folder with the symbol graphs of a library's public declarations."""
+        folder = self.products(name) / "symbols"
+        if not folder.exists():
+            partial = tempfile.mkdtemp(dir=folder.parent)
+            triple = json.loads(run("swiftc", "-print-target-info"))["target"]["triple"]
+            run(
+                *("swift-symbolgraph-extract", "-module-name", name, "-target", triple, "-output-dir", partial),
+                *("-minimum-access-level", "public", "-emit-extension-block-symbols", *self.search_flags),
+            )
+            Path(partial).rename(folder)
+        return folder
 
     def _compile(self, name: str) -> str:
         """Compiles a target after its dependencies. Returns a hash of all that went into it."""

@@ -51,6 +51,7 @@ let package = Package(
         .product(name: "CycladesActorTesting", package: "cyclades"),
         .product(name: "CycladesClient", package: "cyclades"),
         .product(name: "CycladesReplicated", package: "cyclades"),
+        .product(name: "CycladesRing", package: "cyclades"),
       ], path: "Manual"),
     example("Visits", "CycladesReplicated"),
     example("Orders", "CycladesReplicated"),

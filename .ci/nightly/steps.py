@@ -84,7 +84,8 @@ class Plan:
     def digests(self, steps: list[Step]) -> dict[str, str]:
         """For each step, a hash of its files, the compiler, and the commands that make runs for it and its builds."""
         groups = self._file_digests()
-        exports = re.findall(r"^.*\bexport .*", (ROOT / "Makefile").read_text(), re.MULTILINE)
+        makefiles = [ROOT / path for path, group in self._files().items() if group == "makefile"]
+        exports = re.findall(r"^.*\bexport .*", "".join(path.read_text() for path in makefiles), re.MULTILINE)
         variables = sorted(item for item in os.environ.items() if TEST_VARIABLES.match(item[0]) and item[1])
         digests = {}
         for step in steps:

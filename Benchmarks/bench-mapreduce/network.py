@@ -64,7 +64,7 @@ def measure(cyclades, job, source, rate, folder):
             start(name, f"worker --cluster 10.77.0.1:7400 --listen 10.77.0.{number + 2}:0 --spill {folder}")
         output = run(
             f"ip netns exec {HOME} {cyclades} mapreduce {job} --input {source} --output {folder}/out"
-            " --cluster 10.77.0.1:7400 --home 10.77.0.1:0 --overwrite --no-sync --json",
+            " --cluster 10.77.0.1:7400 --driver 10.77.0.1:0 --overwrite --no-sync --json",
             stdout=subprocess.PIPE,
         ).stdout
         return json.loads(output)

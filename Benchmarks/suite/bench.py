@@ -59,7 +59,6 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--only",
         nargs="+",
-        type=lambda name: plan.ALIASES.get(name, name),
         choices=PARTS,
         default=PARTS,
         metavar="PART",

@@ -35,7 +35,7 @@ def _available(setup: Setup) -> dict[str, Rung]:
     layers = [*output_of(setup.ladder, "layers").split(), POSTGRESQL, VALKEY]
     rungs = {name: rung for name, rung in setup.rungs.items() if rung.layer in layers}
     for name in setup.rungs.keys() - rungs.keys():
-        note(f"  skipping {name}, which needs the trait Macros; `make bench ARGS=propose` builds with it")
+        note(f"  skipping {name}, which needs the trait Macros; `make bench ARGS=replicated-macro` builds with it")
     if not rungs:
         raise Failure(f"{setup.ladder} has none of the chosen rungs")
     return rungs

@@ -156,8 +156,6 @@ PARTS = {
 }
 
 STEPS = HEADLINE | PARTS
-# Earlier names of parts.
-ALIASES = {"propose": "ladder", "actors": "ladder", "parquet": "tables"}
 # The parts that print a table of their own.
 MARKDOWN = {part.PART: part.markdown for part in (ladder_part, tables_part, swift_jobs_part)}
 _JUDGED = (store_parts, scaling_part, swift_parts, swift_jobs_part, ladder_part, tables_part, backup_part, cold_part, queries_part)

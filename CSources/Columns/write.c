@@ -5,16 +5,7 @@ INLINE bool is_blank(uint8_t byte) { return byte == ' ' || byte == '\t'; }
 
 static uint8_t *put_json_string(uint8_t *out, cyc_cell cell) {
   *out++ = '"';
-  for (uint32_t at = 0; at < cell.length; at++) {
-    uint8_t byte = cell.bytes[at];
-    if (byte < ' ') {
-      out = (uint8_t *)stpcpy((char *)out, byte < 16 ? "\\u000" : "\\u001");
-      byte = (uint8_t)"0123456789abcdef"[byte & 15];
-    } else if (byte == '"' || byte == '\\') {
-      *out++ = '\\';
-    }
-    *out++ = byte;
-  }
+  out = cyc_json_escape(out, cell.bytes, cell.length, false);
   *out++ = '"';
   return out;
 }

@@ -77,8 +77,8 @@ static void read_pandas_zones(std::string_view json, std::vector<Field> &fields)
   }
 }
 
-// Polars has integers of 128 bits, for which Arrow refuses the whole schema. This gives them 64 bits
-// in the schema's FlatBuffer. Its slots are those of Arrow's Message.fbs and Schema.fbs.
+// Polars has integers of 128 bits, for which Arrow refuses the whole schema. This gives them 64
+// bits in the schema's FlatBuffer. Its slots are those of Arrow's Message.fbs and Schema.fbs.
 class IntegerNarrower {
 public:
   explicit IntegerNarrower(std::string &bytes) : bytes(bytes) {}

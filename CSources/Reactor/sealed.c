@@ -5,24 +5,17 @@
 //
 // size includes the header. The checksum is XXH3-64 of the payload, seeded with the first eight
 // bytes, so it covers everything but itself. It detects corruption, not forgery.
-//
-// Payloads above 240 bytes use libxxhash's run-time CPU dispatch, if available: 64 KiB took 0.8 us
-// with it and 3.4 us without.
 
 #include "CCycladesReactor.h"
 
 #include <assert.h>
 #include <string.h>
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
+#include "../CXXHash/wide.h"
 
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "frames are little-endian");
 
 enum { INLINE_MAX = 240 };
-
-extern XXH64_hash_t XXH3_64bits_withSeed_dispatch(const void *, size_t, XXH64_hash_t)
-    __attribute__((weak));
 
 typedef struct header {
   uint32_t size;
@@ -36,8 +29,8 @@ static uint64_t checksum_of(const header *h, const uint8_t *payload) {
   uint64_t seed;
   memcpy(&seed, h, sizeof seed);
   size_t length = h->size - sizeof *h;
-  return length > INLINE_MAX && XXH3_64bits_withSeed_dispatch
-             ? XXH3_64bits_withSeed_dispatch(payload, length, seed)
+  return length > INLINE_MAX
+             ? cyc_xxh3_64_wide(payload, length, seed)
              : XXH3_64bits_withSeed(payload, length, seed);
 }
 

@@ -221,7 +221,7 @@ cyc_date cyc_date_parse(cyc_cell cell, uint8_t order) {
   return (cyc_date){.seconds = 86400 * days, .precision = CYC_DATE_DAY, .status = CYC_DATE_VALID};
 }
 
-// `unit` is 'r' for seconds since 2001, or the decimal places of a unit since 1970 as a digit, or 0.
+// `unit` is 'r' for seconds since 2001, a digit for the decimal places of a unit since 1970, or 0.
 static cyc_date since_epoch(parser *p, char unit) {
   const int64_t second = 1000000000;
   const bool is_negative = take(p, '-');

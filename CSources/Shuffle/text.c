@@ -13,7 +13,7 @@
 // word that starts is written before it is known to count).
 //
 // Without SSE2 or NEON, eight bytes are classified in a register (SWAR). All masks are the same,
-// which Tests/Native/simd.sh checks.
+// which Tests/System/Native/simd.sh checks.
 #include <assert.h>
 #include <string.h>
 

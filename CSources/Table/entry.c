@@ -17,8 +17,7 @@
 #include "timed.h"
 #include "zeros.h"
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
+#include "../CXXHash/wide.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -63,17 +62,13 @@ static uint64_t trees_cost(const cyc_entry *entry) {
   return cost;
 }
 
-/* The same hash with the widest vectors that the processor has, where the library offers that. */
-extern XXH64_hash_t XXH3_64bits_withSeed_dispatch(const void *, size_t, XXH64_hash_t)
-    __attribute__((weak));
-
 /* Sum of the hashes of the chunks that hold bytes [from, to) of a value of `length` bytes. */
 static uint64_t chunk_sum(const uint8_t *value, uint32_t length, uint32_t from, uint32_t to) {
   uint64_t sum = 0;
   for (uint64_t at = from & ~(uint32_t)(CHUNK - 1); at < to && at < length; at += CHUNK) {
     const size_t size = length - at < CHUNK ? (size_t)(length - at) : CHUNK;
-    sum += size > 512 && XXH3_64bits_withSeed_dispatch != NULL
-        ? XXH3_64bits_withSeed_dispatch(value + at, size, at / CHUNK + 1)
+    sum += size > 512
+        ? cyc_xxh3_64_wide(value + at, size, at / CHUNK + 1)
         : XXH3_64bits_withSeed(value + at, size, at / CHUNK + 1);
   }
   return sum;

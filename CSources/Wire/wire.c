@@ -8,17 +8,14 @@
  *
  * Only the cluster is looked at before the checksum, and only to name the fault better.
  *
- * Hashing: up to 240 bytes the inlined header is fastest. Above, the library's runtime dispatch to
- * AVX2 or AVX-512 (73 ns for 4 KiB against 340 ns of the inlined SSE2 loop); it is declared weak
- * since not every build of libxxhash exports it.
+ * Hashing: up to 240 bytes the inlined header is fastest. Above, see wide.h.
  */
 #include "CCycladesWire.h"
 
 #include <assert.h>
 #include <string.h>
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
+#include "../CXXHash/wide.h"
 
 #define AT(field, offset)                                                 \
   _Static_assert(offsetof(struct cyc_wire_header, field) == (offset),     \
@@ -50,19 +47,11 @@ _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the wire is little-en
 
 enum { SEALED = offsetof(struct cyc_wire_header, header_low), INLINE_MAX = 240 };
 
-#ifdef __APPLE__
-// Its linker needs a definition even of a weak symbol.
-static XXH128_hash_t (*const XXH3_128bits_withSeed_dispatch)(const void *, size_t, XXH64_hash_t);
-#else
-extern XXH128_hash_t XXH3_128bits_withSeed_dispatch(const void *, size_t, XXH64_hash_t)
-    __attribute__((weak));
-#endif
-
 void cyc_wire_checksum(const void *body, size_t length, uint64_t cluster, uint64_t *low,
                        uint64_t *high) {
   assert(body != NULL || length == 0);
-  XXH128_hash_t hash = length > INLINE_MAX && XXH3_128bits_withSeed_dispatch != NULL
-                           ? XXH3_128bits_withSeed_dispatch(body, length, cluster)
+  XXH128_hash_t hash = length > INLINE_MAX
+                           ? cyc_xxh3_128_wide(body, length, cluster)
                            : XXH3_128bits_withSeed(body, length, cluster);
   *low = hash.low64;
   *high = hash.high64;

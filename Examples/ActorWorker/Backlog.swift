@@ -1,7 +1,7 @@
 import CycladesActors
 import Foundation
 
-/// Builds up mailboxes and set-aside messages, for Tests/Operating/test_apps.py.
+/// Builds up mailboxes and set-aside messages, for Tests/System/Operating/test_apps.py.
 distributed actor Backlog: DurableActor {
   typealias ActorSystem = ActorCluster
   struct Refused: Error, Codable { var key: String }

@@ -4,7 +4,7 @@ import Foundation
 /// If all accounts were called at once, the last calls could outwait `callTimeout` in a debug build.
 private let callerCount = 256
 
-/// A node for Tests/Actors/backups.py. Its environment has FOUNDERS and SHARDS, and may have RESTORE,
+/// A node for Tests/System/Actors/backups.py. Its environment has FOUNDERS and SHARDS, and may have RESTORE,
 /// MEMORY and CERTIFICATES. It answers `open`, `load`, `backup FOLDER`, `make ARCHIVE SECONDS FOLDER`,
 /// `archive FOLDER` and `audit`.
 func serveBackups(node: Int, folder: String, addresses: [String]) async throws {

@@ -1,7 +1,7 @@
 import CycladesActors
 import Foundation
 
-/// An entry of a queue that is ordered by an index, for Tests/Actors/year.py.
+/// An entry of a queue that is ordered by an index, for Tests/System/Actors/year.py.
 distributed actor Chore: DurableActor {
   typealias ActorSystem = ActorCluster
   struct State: Codable { var due: Int?, attachment = Data() }

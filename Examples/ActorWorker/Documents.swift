@@ -1,7 +1,7 @@
 import CycladesActors
 import Foundation
 
-/// A state that soon leaves the memory, for Tests/Operating/test_actor_storage.py.
+/// A state that soon leaves the memory, for Tests/System/Operating/test_actor_storage.py.
 distributed actor Document: DurableActor {
   typealias ActorSystem = ActorCluster
   static let readOnlyMethods = ["check()"]

@@ -2,7 +2,7 @@ import CycladesActors
 import Dispatch
 import Foundation
 
-/// Crashes its process, for Tests/Actors/crashes.py.
+/// Crashes its process, for Tests/System/Actors/crashes.py.
 distributed actor Faulty: DurableActor {
   typealias ActorSystem = ActorCluster
   static let readOnlyMethods = ["node()"]

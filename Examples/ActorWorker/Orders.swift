@@ -10,7 +10,7 @@ struct PaymentService: Sendable {
   }
 }
 
-/// For Tests/Actors/deploys.py.
+/// For Tests/System/Actors/deploys.py.
 distributed actor Order: DurableActor {
   typealias ActorSystem = ActorCluster
   var state = false

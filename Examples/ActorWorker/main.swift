@@ -1,4 +1,4 @@
-// The processes of the scripts in Tests/Actors.
+// The processes of the scripts in Tests/System/Actors.
 //
 //   ActorWorker node ID FOLDER PORTS       moves money until its input has `rest`, `audit` or `leave`
 //   ActorWorker node - - -                 the same, configured by the environment

@@ -1,4 +1,4 @@
-// A worker that writes to a resource under each kind of fencing token. Tests/Fencing/fencing.py
+// A worker that writes to a resource under each kind of fencing token. Tests/System/Fencing/fencing.py
 // kills and pauses three of them, and plays the resource, which reads their standard output.
 
 import CycladesClient

@@ -95,7 +95,7 @@ public final class ActorSimulation: @unchecked Sendable {
     do {
       try ScratchFolder.with { folder in
         let nodes = try SimulatedNodes(
-          ActorTypes(actors, plantedBug: options.plantedBug), options, seed, folder: folder,
+          ActorTypes(actors), options, seed, folder: folder,
           backup: backup,
           next: next.map {
             (try ActorTypes($0.actors, $0.options), $0.options.shrinkingMemory(seed: seed))
@@ -160,9 +160,8 @@ public final class ActorSimulation: @unchecked Sendable {
   }
 
   /// Has a random node take a backup.
-  package func backUp(to folder: String, plantsInconsistentCut: Bool) async throws {
-    var coordinator = nodes.coordinator(at: cluster.node, VirtualRuntime(simulation: self))
-    coordinator.skipsConfirmation = plantsInconsistentCut
+  package func backUp(to folder: String) async throws {
+    let coordinator = nodes.coordinator(at: cluster.node, VirtualRuntime(simulation: self))
     try await coordinator.backUp(to: folder)
   }
 

@@ -50,15 +50,4 @@ extension ActorOptions {
     options.sealBytes = sealBytes ?? 128 << (seed / 6 % 4)
     return options
   }
-
-  var plantedHostBug: HostBug? {
-    switch plantedBug {
-    case .lostTombstone: .losesTombstones
-    case .runDeletedEarly: .deletesRunsEarly
-    case .deltaAppliedTwice: .appliesDeltaTwice
-    case .bulkIsSilence: .bulkIsSilence
-    case .damageBlocksMerges: .damageBlocksMerges
-    default: nil
-    }
-  }
 }

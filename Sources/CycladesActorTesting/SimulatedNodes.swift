@@ -182,7 +182,7 @@ final class SimulatedNodes {
     let shards = try SimulatedShardNode(
       id, ActorShard(), shards: options.shards, founders: Self.founders, in: world,
       directory: "\(folder)/\(id)", restoring: restore, appVersion: options.appVersion,
-      holdsAppVersion: rollout != nil, plantedBug: options.plantedHostBug, logger: logger
+      holdsAppVersion: rollout != nil, logger: logger
     ) { [weak self] in self?.failure = $0 }
     let access = FaultyShardAccess(shards.access) { [weak self] shard in
       guard let self, injectsFaults, !isPlanned else { return false }

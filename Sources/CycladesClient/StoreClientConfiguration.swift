@@ -8,11 +8,6 @@ public import CycladesTransport
 public struct StoreClientConfiguration: Sendable {
   /// How long a command may take, including retries, before it fails with `timedOut`.
   public var timeout = Duration.seconds(10)
-  /// The same value as ``timeout``.
-  public var patience: Duration {
-    get { timeout }
-    set { timeout = newValue }
-  }
   /// How long a connection with a pending reply may make no progress, in sending that request or in
   /// receiving any reply. The connection is then closed and its commands are retried.
   public var replyTimeout = Duration.seconds(3)

@@ -20,7 +20,7 @@ struct RootCommand: AsyncParsableCommand {
       DemoCommand.self, ClusterCommand.self, ServeCommand.self, StatusCommand.self,
       NodesCommand.self, ImportCommand.self, BackupCommand.self, RestoreCommand.self,
       ExportCommand.self, RecoverCommand.self,
-      MapReduceCommand.self, RingCommand.self, SimulateCommand.self, VersionCommand.self,
+      MapReduceCommand.self, RingCommand.self, VersionCommand.self,
     ])
 }
 
@@ -84,9 +84,7 @@ enum EntryPoint {
     var command: any ParsableCommand.Type = RootCommand.self
     var words = ["cyclades"]
     for word in CommandLine.arguments.dropFirst() {
-      let next = command.configuration.subcommands.first {
-        $0._commandName == word || $0.configuration.aliases.contains(word)
-      }
+      let next = command.configuration.subcommands.first { $0._commandName == word }
       guard let next else { break }
       command = next
       words.append(word)

@@ -1,3 +1,4 @@
+import CycladesSupport
 import FoundationEssentials
 
 /// A GET or HEAD request.
@@ -34,9 +35,7 @@ extension HTTPResponse {
   }
 
   package init(json value: some Encodable) {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     // Encoding strings and finite numbers cannot fail.
-    self.init(type: "application/json", body: Array(try! encoder.encode(value)))
+    self.init(type: "application/json", body: Array(try! JSON.encode(value).utf8))
   }
 }

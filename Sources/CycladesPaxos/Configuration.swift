@@ -108,11 +108,6 @@ public struct Timing: Sendable, Hashable {
   /// How long a preferred voter must be up and keep up before the leadership is transferred back to
   /// it; zero for never.
   public var returnDelay: UInt64
-  /// The same value as ``returnDelay``.
-  public var returnPatience: UInt64 {
-    get { returnDelay }
-    set { returnDelay = newValue }
-  }
   /// How long a group must be idle before it quiesces (stops its heartbeats); zero for never.
   public var quiescence: UInt64
 
@@ -120,7 +115,7 @@ public struct Timing: Sendable, Hashable {
   public init(
     heartbeat: UInt64 = 50_000_000, electionTimeout: UInt64 = 500_000_000,
     rankDelay: UInt64 = 150_000_000, jitter: UInt64 = 150_000_000,
-    diskTimeout: UInt64 = 2_000_000_000, returnPatience: UInt64 = 3_000_000_000,
+    diskTimeout: UInt64 = 2_000_000_000, returnDelay: UInt64 = 3_000_000_000,
     quiescence: UInt64 = 500_000_000
   ) {
     self.heartbeat = heartbeat
@@ -128,7 +123,7 @@ public struct Timing: Sendable, Hashable {
     self.rankDelay = rankDelay
     self.jitter = jitter
     self.diskTimeout = diskTimeout
-    returnDelay = returnPatience
+    self.returnDelay = returnDelay
     self.quiescence = quiescence
   }
 

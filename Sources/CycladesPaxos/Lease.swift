@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 /// A leader lease: the right to serve reads without contacting a quorum, for a time in which no
 /// other node can become leader.
 ///
@@ -40,7 +42,7 @@ struct LeaseGrant {
 extension Paxos {
   /// Whether a lease that this node granted is still in force.
   var isBoundByLease: Bool {
-    guard configuration.lease != nil, !mutation.contains(.ignoreLease) else { return false }
+    guard configuration.lease != nil, !planted("ignoreLease") else { return false }
     return grant.isFresh || now < grant.until
   }
 
@@ -77,9 +79,9 @@ extension Paxos {
   /// Whether this leader may serve reads locally at `time`, which must be a fresh clock reading.
   func holdsLease(at time: UInt64) -> Bool {
     guard let lease = configuration.lease, let start = reads.leaseStart, commit >= proposer.opening,
-      proposer.handover == nil || mutation.contains(.keepLeaseInTransfer)
+      proposer.handover == nil || planted("keepLeaseInTransfer")
     else { return false }
-    let usable = mutation.contains(.ignoreDrift) ? lease.duration * 2 : lease.usable
+    let usable = planted("ignoreDrift") ? lease.duration * 2 : lease.usable
     return time < start + usable
   }
 }

@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // The acceptor: promises, accepted entries, and their durability.
 
 extension Paxos {
@@ -16,7 +18,7 @@ extension Paxos {
     leaderCommit = 0
     leaderRound = 0
     audit.rounds = AuditRounds()
-    if mutation.contains(.forgetPromise) { return }
+    if planted("forgetPromise") { return }
     token += 1
     promiseToken = token
     outbox.append(.persistPromise(ballot, token: token))
@@ -82,7 +84,7 @@ extension Paxos {
 
   /// The match index that this replica may report: the durable part of `match`.
   var durableMatch: Slot {
-    mutation.contains(.acknowledgeBeforeDurable) ? match : min(durable, match)
+    planted("acknowledgeBeforeDurable") ? match : min(durable, match)
   }
 
   /// Acknowledges all entries that became durable since the last acknowledgement, in one message.
@@ -125,10 +127,10 @@ extension Paxos {
         entries.append(window.entry(slot))
       }
     }
-    if !entries.isEmpty, !mutation.contains(.electInHaste) {
+    if !entries.isEmpty, !planted("electInHaste") {
       promiseInFlight = (ballot, from, until: now + 2 * ballotTimeout)
     }
-    let unknown = mutation.contains(.damageIsNothing) ? nil : window.damage(from: from)
+    let unknown = planted("damageIsNothing") ? nil : window.damage(from: from)
     // Wait for the newest token, so that the reported entries are durable too.
     send(
       .promise(ballot, from: from, commit: commit, entries: entries, unknown: unknown),
@@ -148,7 +150,7 @@ extension Paxos {
 
   mutating func receiveAccept(_ entry: Entry, from sender: NodeID) {
     guard entry.ballot.node == sender else { return }
-    if mutation.contains(.ignorePromise) { lowerPromise(to: entry.ballot) }
+    if planted("ignorePromise") { lowerPromise(to: entry.ballot) }
     guard follow(entry.ballot, commit: entry.commit) else { return }
     if entry.slot <= match {
       // A retransmission: the acknowledgement may have been lost.

@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // Audit: detects replicas whose state has diverged.
 //
 //   leader                                   followers
@@ -109,7 +111,7 @@ extension Paxos {
     else { return }
     if audit.rounds.hasTimedOut() { reportTie() }
     if slot > audit.rounds.newest?.slot ?? 0 {
-      if mutation.contains(.auditBeforeVerdict), !dropAudits(before: slot) { return repeatAudit() }
+      if planted("auditBeforeVerdict"), !dropAudits(before: slot) { return repeatAudit() }
       audit.rounds.begin(after: slot, digest: digest)
       _ = audit.rounds.record(digest, of: configuration.node, after: slot)
       judge(digest, after: slot)
@@ -168,14 +170,14 @@ extension Paxos {
 
   /// Tells a member that a quorum has the leader's state and not its own.
   private mutating func outvote(_ index: Int, in round: AuditRounds.Round) {
-    if mutation.contains(.auditBeforeVerdict) { return }
+    if planted("auditBeforeVerdict") { return }
     peers[index].divergedAt = peers[index].divergedAt ?? round.slot
     sendVerdict(round.digest, after: round.slot, to: peers[index].member.id)
   }
 
   /// Steps down in favour of a voter with the agreed state.
   private mutating func resign(outvotedBy digest: UInt64, in round: AuditRounds.Round) {
-    if mutation.contains(.ignoreVerdict) { return }
+    if planted("ignoreVerdict") { return }
     // The verdict clears the followers, which are disputed for differing from this leader.
     for peer in peers { sendVerdict(digest, after: round.slot, to: peer.member.id) }
     let successor = peers.filter {
@@ -239,7 +241,7 @@ extension Paxos {
         .auditReply(promised, slot: checkpoint.slot, digest: digest), to: leader,
         after: promiseToken)
     }
-    if mutation.contains(.ignoreVerdict) { return }
+    if planted("ignoreVerdict") { return }
     let wasDisputed = audit.digests.isDisputed
     audit.digests.noteComparison(after: checkpoint.slot, isMatch: digest == checkpoint.expected)
     if checkpoint.isVerdict, digest != checkpoint.expected {

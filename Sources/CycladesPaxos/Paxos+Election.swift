@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // Election: prepare, promise, and the transitions between roles.
 //
 //            election timeout                   a quorum grants it
@@ -62,7 +64,7 @@ extension Paxos {
   /// new ballot.
   var ballotTimeout: UInt64 {
     configuration.timing.electionTimeout
-      << (mutation.contains(.electInHaste) ? 0 : election.failedBallots)
+      << (planted("electInHaste") ? 0 : election.failedBallots)
   }
 
   /// Handles the report that a node's process has exited.
@@ -132,7 +134,7 @@ extension Paxos {
   /// The consecutive entries that this replica holds from the first undecided slot on, in that
   /// slot's ballot or higher ones.
   private var holding: Holding? {
-    guard window.holds(commit + 1), !mutation.contains(.electInHaste) else { return nil }
+    guard window.holds(commit + 1), !planted("electInHaste") else { return nil }
     var holding = Holding(ballot: window.ballot(commit + 1), through: commit + 1)
     while window.holds(holding.through + 1),
       window.ballot(holding.through + 1) >= holding.ballot
@@ -169,7 +171,7 @@ extension Paxos {
       slot += 1
     }
     peers[own].unknown =
-      mutation.contains(.damageIsNothing) ? nil : window.damage(from: election.promisedEntries.from)
+      planted("damageIsNothing") ? nil : window.damage(from: election.promisedEntries.from)
     peers[own].hasVoted = true
     becomeLeaderIfPromised()
   }

@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // Follower reads: a follower serves linearizable reads by asking the leader for a read index.
 //
 // The leader confirms its ballot as it does for its own reads. One ReadIndex request is in flight
@@ -34,14 +36,14 @@ extension Paxos {
   private mutating func requestReadIndex() {
     guard let leader, followerReads.asked.isEmpty, !followerReads.queued.isEmpty else { return }
     swap(&followerReads.asked, &followerReads.queued)
-    if !mutation.contains(.reuseReadToken) { followerReads.token &+= 1 }
+    if !planted("reuseReadToken") { followerReads.token &+= 1 }
     followerReads.askedAt = now
     send(.readIndex(token: followerReads.token), to: leader)
   }
 
   mutating func receiveReadIndex(token: UInt64, from sender: NodeID) {
     guard role == .leader, reads.count < configuration.maximumReads else { return }
-    if mutation.contains(.indexUnconfirmed) { return replyUnconfirmed(token: token, to: sender) }
+    if planted("indexUnconfirmed") { return replyUnconfirmed(token: token, to: sender) }
     enqueue(Reads.Origin.peer(sender, token: token))
   }
 

@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // The learner: deciding slots, announcing decisions, and catching up.
 
 /// The state of a catch-up: the entries that a replica has requested from a peer.
@@ -42,7 +44,7 @@ extension Paxos {
   /// Decides up to the leader's commit index, but only entries accepted in the leader's ballot: an
   /// entry of a lower ballot may have lost its slot to another value.
   mutating func decideByLeader() {
-    let end = mutation.contains(.decideAnyBallot) ? matchInAnyBallot : match
+    let end = planted("decideAnyBallot") ? matchInAnyBallot : match
     if min(leaderCommit, end) > commit { decide(through: min(leaderCommit, end)) }
     match = max(match, commit)
     if leaderCommit > commit, let leader {

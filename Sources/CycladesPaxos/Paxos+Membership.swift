@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // Membership: quorums, and membership changes.
 //
 //   slot   s                          s + window
@@ -58,7 +60,7 @@ extension Paxos {
   /// The index in `peers` of the node with this incarnation.
   func peer(_ node: NodeID, _ incarnation: UInt64) -> Int? {
     peers.firstIndex {
-      mutation.contains(.ignoreIncarnation)
+      planted("ignoreIncarnation")
         ? $0.member.id == node : $0.member.matches(node, incarnation)
     }
   }
@@ -78,7 +80,7 @@ extension Paxos {
   private func votes(for purpose: Purpose, in membership: Membership) -> Int {
     switch purpose {
     case .election:
-      mutation.contains(.electByTooFew)
+      planted("electByTooFew")
         ? max(1, membership.electionQuorum - 1) : membership.electionQuorum
     case .decision: membership.decisionQuorum
     case .agreement: membership.quorum
@@ -89,7 +91,7 @@ extension Paxos {
   /// undecided slot.
   func isQuorum(for purpose: Purpose = .decision, _ counts: (Peer) -> Bool) -> Bool {
     guard isQuorumNow(for: purpose, counts) else { return false }
-    if mutation.contains(.ignoreNextQuorum) { return true }
+    if planted("ignoreNextQuorum") { return true }
     return schedule.next == nil || isQuorumNext(for: purpose, counts)
   }
 
@@ -117,8 +119,8 @@ extension Paxos {
 
   /// The last slot up to which every slot is accepted by a quorum of its own membership.
   func acceptedByQuorum() -> Slot {
-    let countsLearners = mutation.contains(.countLearners)
-    let fewer = mutation.contains(.decideByMinority) ? 1 : 0
+    let countsLearners = planted("countLearners")
+    let fewer = planted("decideByMinority") ? 1 : 0
     let now = peers.highest(by: schedule.current.decisionQuorum - fewer, \.match) {
       $0.votesNow || countsLearners
     }
@@ -222,7 +224,7 @@ extension Paxos {
 
   /// Handles a membership that was just decided in slot `commit`.
   mutating func decided(_ membership: Membership) {
-    let window = mutation.contains(.ignoreAlpha) ? 1 : configuration.window
+    let window = planted("ignoreAlpha") ? 1 : configuration.window
     guard schedule.decide(membership, in: commit, window: window) else { return }
     outbox.append(.membershipChanged(membership, effectiveFrom: schedule.nextFrom))
     let from = schedule.nextFrom
@@ -235,7 +237,7 @@ extension Paxos {
     case .leader:
       // The new members have not granted a lease yet.
       reads.endLease()
-      if !mutation.contains(.skipPreparation) { prepareNext(from: from) }
+      if !planted("skipPreparation") { prepareNext(from: from) }
     }
   }
 

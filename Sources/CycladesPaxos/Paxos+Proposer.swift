@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // The proposer: the leader's replication pipeline and heartbeats.
 
 /// The state of a leader, apart from its window.
@@ -49,13 +51,13 @@ extension Paxos {
   /// Whether this replica leads and takes proposals whenever its window has room.
   private var isOpen: Bool {
     role == .leader && match >= proposer.opening
-      && (proposer.transfer == nil || mutation.contains(.proposeInTransfer))
+      && proposer.transfer == nil
   }
 
   /// Keeps a slot free for the next attempt to change the membership: clients that never pause
   /// would take each one as soon as it is free.
   mutating func reserveSlot(for duration: UInt64) {
-    guard isOpen, !mutation.contains(.starveMembership) else { return }
+    guard isOpen, !planted("starveMembership") else { return }
     proposer.reservedUntil = max(proposer.reservedUntil, now + duration)
   }
 
@@ -83,7 +85,7 @@ extension Paxos {
   /// membership change takes effect.
   mutating func openBallot() {
     while match < proposer.opening, mayPropose(in: match + 1) {
-      let inherited = mutation.contains(.dropAccepted) ? nil : proposer.promisedEntries[match + 1]
+      let inherited = planted("dropAccepted") ? nil : proposer.promisedEntries[match + 1]
       append(inherited?.payload ?? makeNoop())
     }
     guard match >= proposer.opening else { return }

@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // Quiescence: an idle group sends no heartbeats and needs no ticks.
 //
 //   leader                                    followers
@@ -49,7 +51,7 @@ extension Paxos {
   private func isUpToDate(_ node: NodeID) -> Bool {
     peers.indices.allSatisfy { index in
       let peer = peers[index]
-      if peer.member.id != node || index == own || mutation.contains(.quietBehind) { return true }
+      if peer.member.id != node || index == own || planted("quietBehind") { return true }
       return isAlive(index) && peer.ackedRound > 0 && peer.match == commit
         && peer.member.kind != .learner
         && (hasConfirmedAudit(node) || peer.member.kind == .witness)
@@ -65,7 +67,7 @@ extension Paxos {
   }
 
   mutating func receiveQuiesce(_ ballot: Ballot, commit: Slot, from sender: NodeID) {
-    if mutation.contains(.quietBehind), leader == sender { return quiesceUnchecked() }
+    if planted("quietBehind"), leader == sender { return quiesceUnchecked() }
     guard ballot.node == sender, follow(ballot, commit: commit) else { return }
     let isUnsettled =
       followerReads.count > 0 || schedule.next != nil || isStateSuspect

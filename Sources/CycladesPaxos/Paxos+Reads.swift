@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // Linearizable reads by ReadIndex: a heartbeat round proves that there was no other leader when it
 // began.
 //
@@ -85,7 +87,7 @@ extension Paxos {
 
   /// Whether reads that came with a peer's `confirmedBallot` may be served now.
   package func mayRead(confirmedBy node: NodeID, incarnation: UInt64, in ballot: Ballot) -> Bool {
-    guard role == .leader, ballot == promised || mutation.contains(.confirmInAnyBallot),
+    guard role == .leader, ballot == promised || planted("confirmInAnyBallot"),
       proposer.opening <= commit, let own, let index = peer(node, incarnation)
     else { return false }
     let (leader, follower) = (peers[own].member, peers[index].member)
@@ -97,7 +99,7 @@ extension Paxos {
       outbox.append(.readRefused(id: id))
       return
     }
-    if mutation.contains(.readUnconfirmed) { return outbox.append(.readReady(id: id)) }
+    if planted("readUnconfirmed") { return outbox.append(.readReady(id: id)) }
     if let time, holdsLease(at: time) {
       outbox.append(.readReady(id: id))
     } else {
@@ -113,7 +115,7 @@ extension Paxos {
     reads.append(
       Reads.Waiting(
         origin: origin, round: reads.sentRound + 1,
-        slot: mutation.contains(.readEarly) ? commit : max(commit, proposer.opening)))
+        slot: planted("readEarly") ? commit : max(commit, proposer.opening)))
     if reads.confirmedRound == reads.sentRound { sendReadHeartbeats() }
   }
 
@@ -124,7 +126,7 @@ extension Paxos {
     // New members may report slots that were unknown when the read arrived, which moves the opening
     // no-op to a later slot.
     while let read = reads.first, read.round <= reads.confirmedRound, read.slot <= commit,
-      proposer.opening <= commit || mutation.contains(.readEarly)
+      proposer.opening <= commit || planted("readEarly")
     {
       switch read.origin {
       case .client(let id): outbox.append(.readReady(id: id))

@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 // Snapshots, as far as they concern the core.
 //
 // The shell owns the snapshot's bytes, their transfer and the log on disk. It tells the core where
@@ -35,7 +37,7 @@ extension Paxos {
     advanceSchedule()
     compacted = max(compacted, slot)
     // Entries after the snapshot are kept, because they may have been acknowledged.
-    if mutation.contains(.installForgetsAccepted) { forgetAccepted(after: slot) }
+    if planted("installForgetsAccepted") { forgetAccepted(after: slot) }
     window.skip(through: slot)
     durable = max(durable, slot)
     advanceDurable()

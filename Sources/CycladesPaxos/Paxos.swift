@@ -30,8 +30,6 @@ public struct Paxos {
   var random: SplitMix
   /// The effects of the step in progress. During a step this is the caller's array.
   var outbox: [Effect] = []
-  /// The planted bugs that are switched on; see `PlantedBugs.swift`.
-  package var mutation: Mutation = []
 
   /// The largest valid slot. No group reaches it, and arithmetic on slots up to it cannot overflow.
   static let slotMax: Slot = 1 << 62 - 1

@@ -2,18 +2,18 @@
 /// share.
 ///
 /// A shell that lets groups quiesce keeps one. Times are in nanoseconds of the clock of `tick`.
-public struct Presence {
+package struct Presence {
   /// The nodes heard from recently, in the order in which they appeared.
-  public private(set) var present: [NodeID] = []
+  package private(set) var present: [NodeID] = []
   private var heardAt: [UInt64] = []
   private var askedAt: UInt64 = 0
   private let timeout: UInt64
 
   /// Makes a detector that knows no nodes. A node fails when it is silent for the election timeout.
-  public init(_ timing: Timing) { timeout = timing.electionTimeout }
+  package init(_ timing: Timing) { timeout = timing.electionTimeout }
 
   /// Records a heartbeat. Returns true if the node was not present before.
-  public mutating func hear(_ node: NodeID, now: UInt64) -> Bool {
+  package mutating func hear(_ node: NodeID, now: UInt64) -> Bool {
     if let index = present.firstIndex(of: node) {
       heardAt[index] = now
       return false
@@ -30,7 +30,7 @@ public struct Presence {
   }
 
   /// Removes and returns a node that has timed out; nil when there are no more.
-  public mutating func nextSilent(now: UInt64) -> NodeID? {
+  package mutating func nextSilent(now: UInt64) -> NodeID? {
     // If this process was itself paused, it could not hear anyone: restart all timeouts.
     if now - min(now, askedAt) >= timeout {
       for index in heardAt.indices { heardAt[index] = max(now, heardAt[index]) }

@@ -5,7 +5,7 @@ extension WireHeader {
   /// entries.
   ///
   /// Do not pass an `accept`: its frame is the entry itself, which the shell already has.
-  public init(
+  package init(
     _ message: Message, cluster: UInt64, group: UInt32, sender: NodeID, bodyByteCount: Int = 0
   ) {
     func header(_ kind: Kind, bodyByteCount: Int = 0) -> WireHeader {
@@ -105,7 +105,7 @@ extension WireHeader {
   ///
   /// `entries` are those in the body of a `promise` or `learn`, or the single entry of an `accept`.
   /// The caller must have checked that there are `count` of them.
-  public func message(entries: [Entry] = []) -> Message? {
+  package func message(entries: [Entry] = []) -> Message? {
     switch kind {
     case .canvass: return .canvass(commit: commit, token: token)
     case .canvassReply:
@@ -142,7 +142,7 @@ extension WireHeader {
   }
 
   /// Makes the header of an entry's frame, which is both an `accept` and a log record.
-  public init(entry: Entry, cluster: UInt64, group: UInt32, bodyByteCount: Int) {
+  package init(entry: Entry, cluster: UInt64, group: UInt32, bodyByteCount: Int) {
     self.init(
       kind: .accept, cluster: cluster, group: group, sender: entry.ballot.node,
       bodyByteCount: bodyByteCount)
@@ -152,7 +152,7 @@ extension WireHeader {
   }
 
   /// Decodes the entry of an `accept` frame, given the payload that the caller made from its body.
-  public func entry(_ payload: Payload) -> Entry {
+  package func entry(_ payload: Payload) -> Entry {
     Entry(slot: slot, ballot: ballot, commit: commit, payload: payload)
   }
 }

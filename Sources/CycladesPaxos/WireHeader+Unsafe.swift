@@ -3,101 +3,100 @@ internal import CCycladesWire
 /// The header of a frame, with its encoding and verification.
 ///
 /// `CSources/Wire/include/CCycladesWire.h` shows the layout and explains each field.
-@_documentation(visibility: internal)
-public struct WireHeader: Sendable {
+package struct WireHeader: Sendable {
   /// The size of every header in bytes.
-  public static let byteCount = Int(CYC_WIRE_HEADER_SIZE)
+  package static let byteCount = Int(CYC_WIRE_HEADER_SIZE)
 
   var fields = cyc_wire_header()
 
   /// The type of a frame.
-  public struct Kind: RawRepresentable, Hashable, Sendable {
+  package struct Kind: RawRepresentable, Hashable, Sendable {
     /// The number on the wire.
-    public var rawValue: UInt8
+    package var rawValue: UInt8
     /// Makes a kind from its number on the wire.
-    public init(rawValue: UInt8) { self.rawValue = rawValue }
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
     init(_ kind: cyc_wire_kind) { rawValue = UInt8(truncatingIfNeeded: kind.rawValue) }
 
     /// The first frame of a connection.
-    public static let hello = Kind(CYC_WIRE_HELLO)
+    package static let hello = Kind(CYC_WIRE_HELLO)
     /// Pre-vote request: `Message.canvass`.
-    public static let canvass = Kind(CYC_WIRE_CANVASS)
+    package static let canvass = Kind(CYC_WIRE_CANVASS)
     /// Pre-vote reply: `Message.canvassReply`.
-    public static let canvassReply = Kind(CYC_WIRE_CANVASS_REPLY)
+    package static let canvassReply = Kind(CYC_WIRE_CANVASS_REPLY)
     /// `Message.prepare`; in a log, a promise of its ballot.
-    public static let prepare = Kind(CYC_WIRE_PREPARE)
+    package static let prepare = Kind(CYC_WIRE_PREPARE)
     /// `Message.promise`.
-    public static let promise = Kind(CYC_WIRE_PROMISE)
+    package static let promise = Kind(CYC_WIRE_PROMISE)
     /// `Message.reject`.
-    public static let reject = Kind(CYC_WIRE_REJECT)
+    package static let reject = Kind(CYC_WIRE_REJECT)
     /// `Message.accept`; in a log, an accepted entry.
-    public static let accept = Kind(CYC_WIRE_ACCEPT)
+    package static let accept = Kind(CYC_WIRE_ACCEPT)
     /// `Message.accepted`.
-    public static let accepted = Kind(CYC_WIRE_ACCEPTED)
+    package static let accepted = Kind(CYC_WIRE_ACCEPTED)
     /// `Message.heartbeat`.
-    public static let heartbeat = Kind(CYC_WIRE_HEARTBEAT)
+    package static let heartbeat = Kind(CYC_WIRE_HEARTBEAT)
     /// `Message.heartbeatReply`.
-    public static let heartbeatReply = Kind(CYC_WIRE_HEARTBEAT_REPLY)
+    package static let heartbeatReply = Kind(CYC_WIRE_HEARTBEAT_REPLY)
     /// `Message.fetch`.
-    public static let fetch = Kind(CYC_WIRE_FETCH)
+    package static let fetch = Kind(CYC_WIRE_FETCH)
     /// `Message.learn`.
-    public static let learn = Kind(CYC_WIRE_LEARN)
+    package static let learn = Kind(CYC_WIRE_LEARN)
     /// TimeoutNow: `Message.stand`.
-    public static let stand = Kind(CYC_WIRE_STAND)
+    package static let stand = Kind(CYC_WIRE_STAND)
     /// `Message.readIndex`.
-    public static let readIndex = Kind(CYC_WIRE_READ_INDEX)
+    package static let readIndex = Kind(CYC_WIRE_READ_INDEX)
     /// `Message.readIndexReply`.
-    public static let readIndexReply = Kind(CYC_WIRE_READ_INDEX_REPLY)
+    package static let readIndexReply = Kind(CYC_WIRE_READ_INDEX_REPLY)
     /// `Message.audit`.
-    public static let audit = Kind(CYC_WIRE_AUDIT)
+    package static let audit = Kind(CYC_WIRE_AUDIT)
     /// `Message.auditReply`.
-    public static let auditReply = Kind(CYC_WIRE_AUDIT_REPLY)
+    package static let auditReply = Kind(CYC_WIRE_AUDIT_REPLY)
     /// `Message.quiesce`.
-    public static let quiesce = Kind(CYC_WIRE_QUIESCE)
+    package static let quiesce = Kind(CYC_WIRE_QUIESCE)
     /// Node heartbeat, which stands in for the heartbeats of all quiescent groups.
-    public static let pulse = Kind(CYC_WIRE_PULSE)
+    package static let pulse = Kind(CYC_WIRE_PULSE)
     /// A request that one host forwards to another.
-    public static let request = Kind(CYC_WIRE_REQUEST)
+    package static let request = Kind(CYC_WIRE_REQUEST)
     /// The answer to a request or query.
-    public static let reply = Kind(CYC_WIRE_REPLY)
+    package static let reply = Kind(CYC_WIRE_REPLY)
     /// A read that one host forwards to another.
-    public static let query = Kind(CYC_WIRE_QUERY)
+    package static let query = Kind(CYC_WIRE_QUERY)
     /// The first frame of a snapshot: everything except the state machine's state.
-    public static let snapshotHead = Kind(CYC_WIRE_SNAPSHOT_HEAD)
+    package static let snapshotHead = Kind(CYC_WIRE_SNAPSHOT_HEAD)
     /// A part of a snapshot's state.
-    public static let snapshotPart = Kind(CYC_WIRE_SNAPSHOT_PART)
+    package static let snapshotPart = Kind(CYC_WIRE_SNAPSHOT_PART)
     /// The last frame of a snapshot.
-    public static let snapshotEnd = Kind(CYC_WIRE_SNAPSHOT_END)
+    package static let snapshotEnd = Kind(CYC_WIRE_SNAPSHOT_END)
     /// Offers a snapshot to a peer that needs compacted slots.
-    public static let snapshotOffer = Kind(CYC_WIRE_SNAPSHOT_OFFER)
+    package static let snapshotOffer = Kind(CYC_WIRE_SNAPSHOT_OFFER)
     /// Requests a frame of an offered snapshot.
-    public static let snapshotPull = Kind(CYC_WIRE_SNAPSHOT_PULL)
+    package static let snapshotPull = Kind(CYC_WIRE_SNAPSHOT_PULL)
     /// Broadcast: best-effort bytes from the layer above, addressed to the node rather than a
     /// group.
-    public static let notice = Kind(CYC_WIRE_NOTICE)
+    package static let notice = Kind(CYC_WIRE_NOTICE)
   }
 
   /// The reason why bytes are not a valid frame.
-  public struct Fault: Error, Hashable, Sendable, CustomStringConvertible {
+  package struct Fault: Error, Hashable, Sendable, CustomStringConvertible {
     private let status: Int32
     fileprivate init(_ status: Int32) { self.status = status }
     private init(_ status: cyc_wire_status) { self.status = status.rawValue }
 
     /// Fewer bytes than a header.
-    public static let short = Fault(CYC_WIRE_SHORT)
+    package static let short = Fault(CYC_WIRE_SHORT)
     /// The size is below a header's, or beyond the bytes given.
-    public static let size = Fault(CYC_WIRE_SIZE)
+    package static let size = Fault(CYC_WIRE_SIZE)
     /// The frame belongs to another cluster, or is damaged.
-    public static let cluster = Fault(CYC_WIRE_CLUSTER)
+    package static let cluster = Fault(CYC_WIRE_CLUSTER)
     /// The header is damaged.
-    public static let header = Fault(CYC_WIRE_HEADER)
+    package static let header = Fault(CYC_WIRE_HEADER)
     /// An intact header of another version or an unknown kind.
-    public static let format = Fault(CYC_WIRE_FORMAT)
+    package static let format = Fault(CYC_WIRE_FORMAT)
     /// The header is intact, the body is damaged.
-    public static let body = Fault(CYC_WIRE_BODY)
+    package static let body = Fault(CYC_WIRE_BODY)
 
     /// A description of the fault.
-    public var description: String {
+    package var description: String {
       switch self {
       case .short: "frame is shorter than a header"
       case .size: "invalid frame size"
@@ -110,7 +109,7 @@ public struct WireHeader: Sendable {
   }
 
   /// Makes the header of a frame with a body of `bodyByteCount` bytes; all other fields are zero.
-  public init(kind: Kind, cluster: UInt64, group: UInt32, sender: NodeID, bodyByteCount: Int = 0) {
+  package init(kind: Kind, cluster: UInt64, group: UInt32, sender: NodeID, bodyByteCount: Int = 0) {
     precondition(bodyByteCount >= 0 && bodyByteCount <= Int(UInt32.max) - WireHeader.byteCount)
     fields.size = UInt32(WireHeader.byteCount + bodyByteCount)
     fields.kind = kind.rawValue
@@ -123,7 +122,7 @@ public struct WireHeader: Sendable {
   ///
   /// More frames may follow: `frameByteCount` says where.
   /// - Complexity: O(*n*) in the size of the frame.
-  public init(verifying bytes: RawSpan, cluster: UInt64) throws(Fault) {
+  package init(verifying bytes: RawSpan, cluster: UInt64) throws(Fault) {
     let status = unsafe bytes.withUnsafeBytes { bytes in
       unsafe bytes.baseAddress.map { unsafe cyc_wire_verify($0, bytes.count, cluster) }
         ?? CYC_WIRE_SHORT.rawValue
@@ -133,7 +132,7 @@ public struct WireHeader: Sendable {
   }
 
   /// Verifies the header at the start of the bytes; the body may be absent or damaged.
-  public init(verifyingHeaderOf bytes: RawSpan, cluster: UInt64) throws(Fault) {
+  package init(verifyingHeaderOf bytes: RawSpan, cluster: UInt64) throws(Fault) {
     let status = unsafe bytes.withUnsafeBytes { bytes in
       unsafe bytes.baseAddress.map { unsafe cyc_wire_verify_header($0, bytes.count, cluster) }
         ?? CYC_WIRE_SHORT.rawValue
@@ -143,20 +142,20 @@ public struct WireHeader: Sendable {
   }
 
   /// Reads the header of a frame that was verified before.
-  public init(trusting frame: RawSpan) {
+  package init(trusting frame: RawSpan) {
     precondition(frame.byteCount >= WireHeader.byteCount)
     fields = unsafe frame.withUnsafeBytes { unsafe cyc_wire_load($0.baseAddress!) }
   }
 
   /// Checksums the body, which follows the first 128 bytes of `frame`, and writes the header into
   /// those bytes.
-  public mutating func seal(_ frame: inout MutableRawSpan) {
+  package mutating func seal(_ frame: inout MutableRawSpan) {
     precondition(frame.byteCount == frameByteCount)
     unsafe frame.withUnsafeMutableBytes { unsafe cyc_wire_seal($0.baseAddress!, &fields) }
   }
 
   /// Writes the header into 128 bytes, for a body whose checksum the header already carries.
-  public mutating func reseal(_ header: inout MutableRawSpan) {
+  package mutating func reseal(_ header: inout MutableRawSpan) {
     precondition(header.byteCount >= WireHeader.byteCount)
     unsafe header.withUnsafeMutableBytes { unsafe cyc_wire_reseal($0.baseAddress!, &fields) }
   }
@@ -172,7 +171,7 @@ public struct WireHeader: Sendable {
   }
 
   /// The checksum that a frame of this cluster carries for a body.
-  public static func checksum(ofBody body: RawSpan, cluster: UInt64) -> Checksum {
+  package static func checksum(ofBody body: RawSpan, cluster: UInt64) -> Checksum {
     var checksum = Checksum(low: 0, high: 0)
     unsafe body.withUnsafeBytes {
       unsafe cyc_wire_checksum(
@@ -184,27 +183,27 @@ public struct WireHeader: Sendable {
 
 extension WireHeader {
   /// The size of the whole frame in bytes.
-  public var frameByteCount: Int { Int(fields.size) }
+  package var frameByteCount: Int { Int(fields.size) }
   /// The size of the body in bytes.
-  public var bodyByteCount: Int { Int(fields.size) - WireHeader.byteCount }
+  package var bodyByteCount: Int { Int(fields.size) - WireHeader.byteCount }
   /// The type of the frame.
-  public var kind: Kind { Kind(rawValue: fields.kind) }
+  package var kind: Kind { Kind(rawValue: fields.kind) }
   /// Flags whose meaning depends on the kind.
-  public var flags: UInt16 {
+  package var flags: UInt16 {
     get { fields.flags }
     set { fields.flags = newValue }
   }
   /// The hash of the cluster's name.
-  public var cluster: UInt64 { fields.cluster }
+  package var cluster: UInt64 { fields.cluster }
   /// The Paxos group.
-  public var group: UInt32 { fields.group }
+  package var group: UInt32 { fields.group }
   /// The number of the membership that the sender acts in.
-  public var configuration: UInt32 {
+  package var configuration: UInt32 {
     get { fields.configuration }
     set { fields.configuration = newValue }
   }
   /// The ballot.
-  public var ballot: Ballot {
+  package var ballot: Ballot {
     get { Ballot(round: fields.round, node: NodeID(fields.node)) }
     set {
       fields.round = newValue.round
@@ -212,37 +211,37 @@ extension WireHeader {
     }
   }
   /// The node that encoded the frame; for an entry, its proposer.
-  public var sender: NodeID {
+  package var sender: NodeID {
     get { NodeID(fields.sender) }
     set { fields.sender = newValue.rawValue }
   }
   /// A slot whose meaning depends on the kind.
-  public var slot: Slot {
+  package var slot: Slot {
     get { fields.slot }
     set { fields.slot = newValue }
   }
   /// A commit index whose meaning depends on the kind.
-  public var commit: Slot {
+  package var commit: Slot {
     get { fields.commit }
     set { fields.commit = newValue }
   }
   /// The log time of an entry, in milliseconds since 1970.
-  public var time: UInt64 {
+  package var time: UInt64 {
     get { fields.time }
     set { fields.time = newValue }
   }
   /// A value whose meaning depends on the kind.
-  public var token: UInt64 {
+  package var token: UInt64 {
     get { fields.token }
     set { fields.token = newValue }
   }
   /// A state digest, in the kinds that carry one; otherwise zero.
-  public var chain: UInt64 {
+  package var chain: UInt64 {
     get { fields.chain }
     set { fields.chain = newValue }
   }
   /// The checksum of the body; set by `seal`.
-  public var bodyChecksum: Checksum {
+  package var bodyChecksum: Checksum {
     get { Checksum(low: fields.body_low, high: fields.body_high) }
     set {
       fields.body_low = newValue.low
@@ -250,12 +249,12 @@ extension WireHeader {
     }
   }
   /// The number of entries or requests in the body.
-  public var count: UInt32 {
+  package var count: UInt32 {
     get { fields.count }
     set { fields.count = newValue }
   }
   /// A second value whose meaning depends on the kind.
-  public var extra: UInt64 {
+  package var extra: UInt64 {
     get { fields.extra }
     set { fields.extra = newValue }
   }

@@ -138,11 +138,6 @@ public struct StoreServerConfiguration: Sendable {
   /// The output buffer limit of a subscriber, in bytes. One that has more unread messages is
   /// disconnected when the next message arrives. It also limits the names of its subscriptions.
   public var subscriberBytesMax = 32 << 20
-  /// The output buffer limit of a subscriber: another name for ``subscriberBytesMax``.
-  public var listenerBytesMax: Int {
-    get { subscriberBytesMax }
-    set { subscriberBytesMax = newValue }
-  }
   /// The keyspace notifications to publish, in the letters of Redis' `notify-keyspace-events`;
   /// `KEA` selects all. `CONFIG SET` changes it on all nodes at run time.
   public var keyspaceEvents = ""
@@ -190,11 +185,6 @@ public struct StoreServerConfiguration: Sendable {
   /// The default of four seconds is longer than an election, which may take three, and shorter than
   /// the five after which many clients retry.
   public var timeout = Duration.seconds(4)
-  /// The request timeout: another name for ``timeout``.
-  public var patience: Duration {
-    get { timeout }
-    set { timeout = newValue }
-  }
   /// How long a graceful shutdown waits for pending commands.
   public var drainTimeout = Duration.seconds(5)
   /// The limits of the replication layer that no other setting determines.
@@ -211,8 +201,6 @@ public struct StoreServerConfiguration: Sendable {
   package var refitsBlankFolder = false
   /// Whether this founder has an empty folder, although it has been part of the cluster.
   var hasLostFolder = false
-  package var plantedBug: TransactionBug?
-  package var plantedHostBug: HostBug?
   /// The reactor's limits and backend.
   public var reactor = ReactorConfiguration()
 

@@ -1,12 +1,11 @@
+import CycladesSupport
 import FoundationEssentials
 
 extension StatusReport {
   /// The report as one line of JSON.
   public func json() -> [UInt8] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     // Encoding strings and integers cannot fail.
-    return [UInt8](try! encoder.encode(self))
+    return Array(try! JSON.encode(self).utf8)
   }
 
   /// Decodes a report from JSON.

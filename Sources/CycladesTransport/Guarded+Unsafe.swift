@@ -13,7 +13,7 @@
 /// ```
 ///
 /// An access that overlaps a modification traps. The type is not thread-safe.
-@safe @frozen public struct Guarded<Value: ~Copyable>: ~Copyable {
+@safe @frozen @usableFromInline package struct Guarded<Value: ~Copyable>: ~Copyable {
   // With a generic struct of counter and value, unoptimised code looks up metadata at each access, which
   // takes a global lock under ThreadSanitizer. Without it, optimised code copies the value to read a field.
   #if DEBUG
@@ -32,7 +32,7 @@
     }
 
     /// Wraps a value.
-    @inlinable public init(_ value: consuming Value) {
+    @inlinable package init(_ value: consuming Value) {
       let start = unsafe UnsafeMutableRawPointer.allocate(
         byteCount: Self.offset + MemoryLayout<Value>.size, alignment: Self.offset
       ).advanced(by: Self.offset)
@@ -43,7 +43,7 @@
     deinit { unsafe memory.deinitialize(count: 1).advanced(by: -Self.offset).deallocate() }
 
     /// The value, read or modified in place.
-    @inlinable public var value: Value {
+    @inlinable package var value: Value {
       _read {
         let users = unsafe users
         unsafe precondition(users.pointee >= 0, "a Guarded value was read during a modification")
@@ -72,7 +72,7 @@
     @usableFromInline let memory: UnsafeMutablePointer<Memory>
 
     /// Wraps a value.
-    @inlinable public init(_ value: consuming Value) {
+    @inlinable package init(_ value: consuming Value) {
       unsafe memory = .allocate(capacity: 1)
       unsafe memory.initialize(to: Memory(value: value))
     }
@@ -83,7 +83,7 @@
     }
 
     /// The value, read or modified in place.
-    @inlinable public var value: Value {
+    @inlinable package var value: Value {
       _read {
         unsafe precondition(
           memory.pointee.users >= 0, "a Guarded value was read during a modification")

@@ -42,6 +42,27 @@ package func raiseOpenFileLimit() {
   unsafe setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
 }
 
+/// Writes all bytes, and waits for a descriptor that is not ready. Returns 0, or else an `errno`.
+package func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int32 {
+  var rest = bytes[...]
+  while !rest.isEmpty {
+    let count = unsafe rest.withUnsafeBytes { unsafe write(descriptor, $0.baseAddress, $0.count) }
+    if count >= 0 {
+      rest.removeFirst(count)
+    } else if errno == EAGAIN {
+      usleep(1000)
+    } else if errno != EINTR {
+      return errno
+    }
+  }
+  return 0
+}
+
+/// Writes to a terminal, whose errors there is nobody to tell.
+package func writeAll(_ text: String, to descriptor: Int32) {
+  _ = writeAll(Array(text.utf8), to: descriptor)
+}
+
 /// The clock of all reactors, in nanoseconds. It is monotonic and keeps running during suspend.
 package func monotonicNanoseconds() -> UInt64 {
   var time = timespec()

@@ -15,7 +15,7 @@ for target in Buffer Columns Rows Shuffle; do
   env -C ".build/fuzz/columns-objects/$target" "${compile[@]}" -fsanitize=fuzzer-no-link -c "$root/CSources/$target"/*.c
 done
 cd .build/fuzz
-"${compile[@]}" "$root/Tests/Sanitizers/overruns.c" columns-objects/*/*.o -fuse-ld=lld -lxxhash -lm -o overruns
+"${compile[@]}" "$root/Tests/System/Sanitizers/overruns.c" columns-objects/*/*.o -fuse-ld=lld -lxxhash -lm -o overruns
 "${compile[@]}" -fsanitize=fuzzer "$root/Tests/Fuzz/columns_fuzzer.c" columns-objects/*/*.o -fuse-ld=lld -lxxhash -lm \
   -o fuzz-columns
 

@@ -11,6 +11,6 @@ built=.build/fuzz
 corpus=$built/commands
 mkdir -p "$corpus"
 Tests/Fuzz/link.sh CycladesStore "$built/store" "$built/fuzz-commands" \
-  Tests/CycladesStoreTests/{FuzzedShard,ReplyNode,Support}.swift Tests/Fuzz/FuzzCommands.swift
+  Tests/Unit/Store/{FuzzedShard,ReplyNode,Support}.swift Tests/Fuzz/FuzzCommands.swift
 "$built/fuzz-commands" -max_total_time="$seconds" -max_len=1024 -len_control=0 -timeout=20 \
   -rss_limit_mb=3072 -artifact_prefix="$built/" -print_final_stats=1 "$corpus"

@@ -28,7 +28,7 @@ swiftc -g "$level" -module-name CycladesPaxos -package-name cyclades -parse-as-l
   -enable-upcoming-feature MemberImportVisibility \
   -enable-upcoming-feature InternalImportsByDefault -enable-experimental-feature Lifetimes \
   -Xcc -fmodule-map-file="$built/wire.modulemap" \
-  $(find Sources/CycladesPaxos -name '*.swift') Tests/CycladesPaxosTests/FuzzedReplica.swift \
+  $(find Sources/CycladesPaxos -name '*.swift') Tests/Unit/Paxos/FuzzedReplica.swift \
   Tests/Fuzz/FuzzStep.swift "${objects[@]}" -lxxhash -o "$built/fuzz-step"
 "$built/fuzz-step" -max_total_time="$seconds" -max_len=4096 -len_control=0 -timeout=20 \
   -rss_limit_mb=2048 -artifact_prefix="$built/" -print_final_stats=1 "$corpus"

@@ -1,1 +1,1 @@
-../Integration/harness.py
+../System/Integration/harness.py

@@ -1,6 +1,7 @@
 """A test case that runs `make` in a throwaway git repository."""
 
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -21,8 +22,8 @@ class ScratchRepository(unittest.TestCase):
         self.environment = {k: v for k, v in os.environ.items() if not k.startswith(("GIT_", "MAKE", "VERSION"))}
         self.environment |= {"GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"}
         shutil.copytree(ROOT / ".ci", self.root / ".ci")
-        for name in ("Makefile", ".gitignore"):
-            shutil.copy(ROOT / name, self.root)
+        for name in ("Makefile", ".gitignore", *re.search(r"RECIPES := (.*)", (ROOT / "Makefile").read_text())[1].split()):
+            self.write(name, (ROOT / name).read_text())
         self.git("init", "--quiet", "--initial-branch=main")
         self.git("config", "user.name", "Test")
         self.git("config", "user.email", "test@example.invalid")

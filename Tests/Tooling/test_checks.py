@@ -65,23 +65,22 @@ class CheckTests(ScratchRepository):
     def change(self, old, new):
         self.replace("Sources/Base/Base.swift", old, new)
 
-    def test_api_check_accepts_additions_and_package_changes(self):
+    def test_api_check_accepts_package_changes(self):
+        self.output(".ci/check_api.py", "--update", succeeds=True)
         self.change("Plumbing", "Wiring")
         self.change("size", "length")
-        self.change("package func tune", "public func added")
-        self.change("public enum", "@_documentation(visibility: internal) public enum")
-        self.output(".ci/check_api.py", "HEAD", succeeds=True)
+        self.output(".ci/check_api.py", succeeds=True)
+        self.output(".ci/check_api.py", "--all-traits-only", succeeds=True)
 
-    def test_api_check_follows_declarations_into_a_reexported_library(self):
-        self.replace("Package.swift", "products: [", 'products: [.library(name: "Low", targets: ["Low"]), ')
-        self.replace("Package.swift", '(name: "Base")', '(name: "Low"), .target(name: "Base", dependencies: ["Low"])')
-        self.write("Sources/Low/Low.swift", BASE)
-        self.write("Sources/Base/Base.swift", "@_exported import Low\n")
-        self.output(".ci/check_api.py", "HEAD", succeeds=True)
-        self.replace("Sources/Low/Low.swift", "public func open() {}", "")
-        self.assertIn("Func Thing.open() has been removed", self.output(".ci/check_api.py", "HEAD", succeeds=False))
+    def test_api_check_reports_additions_until_they_are_listed(self):
+        self.output(".ci/check_api.py", "--update", succeeds=True)
+        self.change("package func tune", "public func added")
+        self.assertIn("Base has gained Thing.added()", self.output(".ci/check_api.py", succeeds=False))
+        self.output(".ci/check_api.py", "--update", succeeds=True)
+        self.output(".ci/check_api.py", succeeds=True)
 
     def test_api_check_reports_breaks(self):
+        self.output(".ci/check_api.py", "--update", succeeds=True)
         self.change("public func open() {}", "")
         self.change("public func extra() {}", "public func close() {}")
         self.change("\n  public func close() {}", "")
@@ -89,18 +88,34 @@ class CheckTests(ScratchRepository):
         self.change("public var count", "public package(set) var count")
         self.change("case red", "case red, green")
         self.write("Sources/Top/Top.swift", "import Base\n")
-        output = self.output(".ci/check_api.py", "HEAD", succeeds=False)
+        output = self.output(".ci/check_api.py", succeeds=False)
         for expected in [
-            "Base (all-traits): Func Thing.open() has been removed",
-            "Base (all-traits): Func Thing.extra() has been removed",
-            "Base (no-traits): Func Thing.close() has been removed",
-            "Func Thing.flush() has been removed",
-            "Accessor Thing.count.Set() has been removed",
-            "Color.green has been added",
-            "Top (all-traits): Base is no longer re-exported",
+            "Base has lost Thing.open()",
+            "Base has lost Thing.extra()",
+            "Base has gained Thing.close(): func close()  // with a trait",
+            "Base has lost Thing.flush()",
+            "Base has gained Thing.count: var count: Int { get }",
+            "Base has gained Color.green",
+            "Top has lost re-exports Base",
         ]:
             self.assertIn(expected, output)
-        self.assertIn("Thing.open()", self.output(".ci/check_api.py", "HEAD", "--all-traits-only", succeeds=False))
+        self.assertIn("Thing.open()", self.output(".ci/check_api.py", "--all-traits-only", succeeds=False))
+
+    def test_rules_keep_bugs_listed_and_replay_gates_in_the_shards(self):
+        for name in ("VersionGate", "ClusterVersion"):
+            path = f"Sources/CycladesStore/Protocol/{name}.swift"
+            self.write(path, (ROOT / path).read_text())
+        self.write("Tests/README.md", "`Simulation`, `Fuzz`")
+        self.write("Tests/Simulation/Bugs/PlantedBug.swift", "  case early\n")
+        self.write("Sources/CycladesStore/Handlers/A.swift", 'planted("early") && version.has(.scriptUndo)\n')
+        self.write("Sources/CycladesServer/B.swift", "version.has(.refusedIdleTime)\nlet first = .v1\n")
+        self.output(".ci/check_rules.py", succeeds=True)
+        self.write("Sources/CycladesStore/Handlers/A.swift", 'planted("late")\n')
+        self.write("Sources/CycladesServer/B.swift", "version.has(.lockQueues)\nversion >= .v5\n")
+        self.write("Tests/New/test.py", "")
+        output = self.output(".ci/check_rules.py", succeeds=False)
+        for expected in ["no bug late", "the bug early", "B.swift:1: error", "B.swift:2: error", "folder New"]:
+            self.assertIn(expected, output)
 
     def test_docs_report_warnings_examples_and_missing_pages(self):
         self.output(".ci/build_docs.py", "Base", succeeds=True)

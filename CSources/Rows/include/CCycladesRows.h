@@ -188,6 +188,10 @@ cyc_date cyc_date_match(cyc_cell cell, const char *format);
 // Writes up to CYC_DATE_BYTES of ISO 8601. Returns the length, or 0 outside the years 0 to 9999.
 uint32_t cyc_date_write(cyc_date date, uint8_t *out);
 
+// Writes what stands between the quotes of a JSON string, in at most 6 bytes for each, and returns
+// its end. A line feed is \n if `is_short`, and otherwise \u000a.
+uint8_t *cyc_json_escape(uint8_t *out, const uint8_t *bytes, size_t length, bool is_short);
+
 // A time zone. It caches its last lookup, so each thread opens its own.
 typedef struct cyc_zone cyc_zone;
 

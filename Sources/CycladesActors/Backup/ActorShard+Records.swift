@@ -30,7 +30,7 @@ extension ActorShard: ActorRecordSource {
   }
 
   private func writeStates(to writer: inout ActorRecordWriter) throws {
-    guard cold != nil || indexes != nil else {
+    guard format == .runs || indexes != nil else {
       return try states.forEachState { type, key, state in
         key.withBytes { writer.beginState(type: type, key: $0) }
         try state.write(to: &writer)

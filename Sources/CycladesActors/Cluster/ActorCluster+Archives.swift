@@ -105,10 +105,9 @@ extension ActorCluster {
   )
     -> Archiver
   {
-    var archiver = Archiver(coordinator, store: store, retention: retention) {
+    let archiver = Archiver(coordinator, store: store, retention: retention) {
       await self.renew($0)
     }
-    archiver.cutsByLogTime = options.plantedBug == .cutByLogTime
     return archiver
   }
 

@@ -104,7 +104,9 @@ extension ActorCluster {
     }
     var request = Request(actor: actor, invocation: invocation)
     let current = Turn.current
-    if let doom = current?.doom { throw ActorError(.coding, actor, .notDone, doom) }
+    if let failureReason = current?.failureReason {
+      throw ActorError(.coding, actor, .notDone, failureReason)
+    }
     let turn = current.flatMap { client == nil && $0.beginAwaiting(actor) ? $0 : nil }
     defer { turn?.endAwaiting(actor) }
     if let turn { request.callers = turn.callers + [turn.actor] }

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesState
 import Distributed
 import Synchronization
@@ -8,7 +9,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   /// What all instances of the type share.
   final class Shared: Sendable {
     let codec = Actor.stateCodec
-    let indexes: IndexDefinitions<Actor>
+    let indexes = IndexDefinitions<Actor>()
     /// Set when an entry has failed to decode in a method.
     fileprivate let decodesEagerly = Atomic(false)
     /// The keys of large actors that `check` has found half migrated. Only decoded entries are rewritten.
@@ -24,10 +25,6 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     }
     /// The initial value with which `check` fills in defaults.
     private let checkedInitial = Mutex<[UInt8]?>(nil)
-
-    init(plantedBug: ActorBug? = nil) {
-      indexes = IndexDefinitions(keepsReplaced: plantedBug != .dropsReplacedIndex)
-    }
 
     fileprivate func initialValue(in cluster: ActorCluster) async throws -> [UInt8] {
       try await Actor(actorSystem: cluster).whenLocal { [codec] in try codec.encode($0.state) }!
@@ -324,7 +321,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   /// properties reset. False if the instance must be discarded instead.
   func rollBack(in cluster: ActorCluster) async -> Bool {
     guard shared.isValue else { return false }
-    if cluster.options.plantedBug == .throwKeepsEntries, !tracker.committed.collections.isEmpty {
+    if planted("throwKeepsEntries"), !tracker.committed.collections.isEmpty {
       return true
     }
     stateAfterMethod = nil

@@ -54,7 +54,7 @@ final class ActorType: Sendable {
     }
   }
 
-  init<Actor: DurableActor>(_: Actor.Type, plantedBug: ActorBug?) throws(ReplicationError) {
+  init<Actor: DurableActor>(_: Actor.Type) throws(ReplicationError) {
     func refusal(_ reason: String) -> ReplicationError {
       ReplicationError(.badConfiguration, "the actor type \(Actor.self) \(reason) (not done)")
     }
@@ -66,7 +66,7 @@ final class ActorType: Sendable {
       $0.map(\.key).sorted()
     }
     let owner = LinkedMethod.plain(String(reflecting: Actor.self))
-    let shared = ActorInstance<Actor>.Shared(plantedBug: plantedBug)
+    let shared = ActorInstance<Actor>.Shared()
     let linked = LinkedMethod.all.filter { $0.owner == owner }
     unlistedReads =
       settings.readOnlyMethods == nil
@@ -179,7 +179,7 @@ final class ActorType: Sendable {
         run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
       }
     }
-    defer { discard(run, ifDoomedBy: instance.lazyFailure, cluster) }
+    defer { discard(run, ifFailedBy: instance.lazyFailure, cluster) }
     if var request = changeRequest(
       after: run, method, cluster.options, now: cluster.now.timeIntervalSince1970)
     {
@@ -259,11 +259,11 @@ final class ActorType: Sendable {
   }
 
   private static func discard(
-    _ run: MethodRun, ifDoomedBy failure: LazyFailure?, _ cluster: ActorCluster
+    _ run: MethodRun, ifFailedBy failure: LazyFailure?, _ cluster: ActorCluster
   ) {
-    guard let doom = run.turn.doom ?? failure?.reason else { return }
+    guard let failureReason = run.turn.failureReason ?? failure?.reason else { return }
     cluster.releaseCheck?.recheck(shardOf: run.turn.actor)
-    run.result = .failure(.coding, doom)
+    run.result = .failure(.coding, failureReason)
     run.instance = nil
   }
 

@@ -7,11 +7,11 @@ package struct ActorTypes: Sendable {
   private var byName: [String: ActorType] = [:]
   private var byIdentity: [ObjectIdentifier: ActorType] = [:]
 
-  package init(_ types: [any DurableActor.Type], plantedBug: ActorBug? = nil)
+  package init(_ types: [any DurableActor.Type])
     throws(ReplicationError)
   {
     for type in types where byIdentity[ObjectIdentifier(type)] == nil {
-      let entry = try ActorType(type, plantedBug: plantedBug)
+      let entry = try ActorType(type)
       guard byName.updateValue(entry, forKey: entry.name) == nil else {
         throw ReplicationError(
           .badConfiguration, "two actor types have the `typeName` \"\(entry.name)\" (not done)")
@@ -24,7 +24,7 @@ package struct ActorTypes: Sendable {
   /// Also validates the options of a node.
   package init(_ types: [any DurableActor.Type], _ options: ActorOptions) throws(ReplicationError) {
     try options.validate()
-    try self.init(types, plantedBug: options.plantedBug)
+    try self.init(types)
     guard let name = options.retiredTypes.intersection(names).min() else { return }
     throw ReplicationError(
       .badConfiguration,

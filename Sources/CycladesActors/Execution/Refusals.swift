@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 
 /// The recipients to which outside calls may not send. A worker checks them before it accepts a
@@ -18,7 +19,7 @@ final class Refusals: Sendable {
   }
 
   func reason(for messages: [Envelope], isOutsideCall: Bool) -> String? {
-    guard isOutsideCall != (options.plantedBug == .mailboxDeadlock) else { return nil }
+    guard isOutsideCall != (planted("mailboxDeadlock")) else { return nil }
     for message in messages {
       if shards.contains(message.actor.key.shard(among: options.shards)) {
         return "too many messages wait for the shard of \(message.actor); retry later"

@@ -53,7 +53,6 @@ public struct ActorOptions: Sendable {
   /// What methods get from ``ActorCluster/dependency(_:)``.
   public var dependencies = ActorDependencies()
 
-  package var plantedBug: ActorBug?
   /// Replaces the size at which a shard's buffer is sealed, for tests.
   package var sealBytes: Int?
 
@@ -98,66 +97,4 @@ public struct ActorOptions: Sendable {
     throw ReplicationError(
       .badConfiguration, "`ActorOptions.\(name)` must be positive\(limit) (not done)")
   }
-}
-
-/// Bugs that a simulation plants, to show that its checks find them.
-package enum ActorBug: CaseIterable, Sendable {
-  /// A leader also commits under its successor's epoch.
-  case staleCommit
-  /// A call that changes nothing is answered without confirming the epoch.
-  case staleRead
-  /// Messages are delivered when the method returns.
-  case sendsBeforeCommit
-  /// A call that is sent again is not recognized.
-  case retryRunsTwice
-  /// A message fails if it sends to a full mailbox.
-  case mailboxDeadlock
-  /// A leader resigns when it commits a call whose caller has timed out.
-  case timeoutRestartsShard
-  /// A new leader does not relay the messages that it finds in the outbox.
-  case forgetsOutbox
-  /// Calls are answered when their methods return.
-  case repliesBeforeCommit
-  /// The next batch is proposed after one was refused.
-  case survivesPredecessor
-  /// A throw leaves the changed entries of durable collections.
-  case throwKeepsEntries
-  /// A call does not wait for another with the same idempotency key.
-  case concurrentKeyRunsTwice
-  /// An idempotency key is looked up under one name of its method.
-  case keyHasOneName
-  /// A release that has run on a folder is checked as a new one.
-  case restartIsRefused
-  /// A merge of runs drops a tombstone that hides an older row.
-  case lostTombstone
-  /// A run is deleted while the stored snapshot names it.
-  case runDeletedEarly
-  /// A merge of runs applies a delta twice.
-  case deltaAppliedTwice
-  /// An actor in a damaged run begins anew.
-  case damageIsAbsence
-  /// The claim of a former leader ends its successor's epoch.
-  case lateClaim
-  /// A change between two polls of a watcher's process is not reported.
-  case lostWakeUp
-  /// A unique value is taken from an owner whose commit has yet to come.
-  case twoOwners
-  /// A leader whose release lacks an index writes without marking it incomplete.
-  case staleIndexRow
-  /// An archive marks each shard at the same log time, and not at a consistent cut.
-  case cutByLogTime
-  /// The taker of a free unique value asks its former owner in that actor's turn.
-  case freedValueWaitsForTurn
-  /// An index that is being replaced is no longer maintained.
-  case dropsReplacedIndex
-  /// A message that an old node does not know uses up its attempts.
-  case rolloutSetsAside
-  /// An idempotency key keeps no digest of its arguments.
-  case keyIgnoresArguments
-  /// Changes that do not grow a state go on when the disk has no room for them.
-  case rewritesFillDisk
-  /// Large calls are sent without a window, and the heartbeats behind them count as missing.
-  case bulkIsSilence
-  /// A damaged run keeps the later ones of its shard from being merged.
-  case damageBlocksMerges
 }

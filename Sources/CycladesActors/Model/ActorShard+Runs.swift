@@ -52,7 +52,7 @@ extension ActorShard: RunOwner {
 
   /// The searches for a sealed idempotency key that the filters do not rule out.
   func lookups(of key: CallKey, of actor: ActorAddress) -> [(name: String, lookup: RunLookup)] {
-    guard cold != nil else { return [] }
+    guard format == .runs else { return [] }
     return ([key.name] + key.aliases.filter { $0 != key.name }).compactMap { name in
       let stored = key.storedName(for: actor, alias: name)
       var lookup = RunLookup(Array(stored.utf8), in: checkedRuns)

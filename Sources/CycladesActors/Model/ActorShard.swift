@@ -7,7 +7,18 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   /// The command is of an earlier epoch, or its message is gone.
   package struct Stale: Error, Codable {}
 
-  struct Format2: Codable {
+  /// What a shard stores. Every log begins in the first, and a shard never goes back.
+  enum Format: Comparable {
+    /// Format 1: messages are events. It is only replayed; a leader upgrades before its first epoch.
+    case events
+    /// Format 2 adds `held`.
+    case outbox
+    /// Format 3 adds `cold`, and begins with the first seal.
+    case runs
+  }
+
+  /// What format 2 adds.
+  struct Held: Codable {
     var outbox: Outbox
     var results = KeptResults()
     var setAside = SetAsideList()
@@ -21,7 +32,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   private(set) var epoch: UInt64 = 0
   /// Those that were stored whole since the last seal.
   var states = ActorStates()
-  /// `nil` until the first seal, which begins format 3.
+  /// `nil` before `Format.runs`.
   var cold: SealedStates?
   /// They differ between replicas while those merge, so neither digests nor the codec have them.
   package var runs = RunSet()
@@ -40,13 +51,13 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   /// The parts of a state that is too large for one commit.
   private var staged: [UInt8]?
   /// By path, for the actors that have any.
-  private(set) var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
+  var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
   private var timers = TreeDictionary<ExactString, TreeSet<ExactString>>()
   /// By shard, the position of its last message that has arrived here.
   private(set) var delivered: [Int: UInt64] = [:]
   private var messageCount: UInt64 = 0
-  /// `nil` in format 1, in which every log begins. A leader upgrades the shard before its first epoch.
-  private(set) var held: Format2?
+  /// `nil` in `Format.events`.
+  var held: Held?
   /// The states that are arriving from a backup; `nil` for none.
   private var uploads: ActorStates?
 
@@ -72,8 +83,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     hasMessages ? mailboxes[actor.path] : nil
   }
 
-  /// Whether the shard is in format 2.
-  var isUpgraded: Bool { held != nil }
+  var format: Format { cold != nil ? .runs : held != nil ? .outbox : .events }
   var hasMessages: Bool { !mailboxes.isEmpty }
   var recipients: [ActorAddress] { mailboxes.keys.sorted().map(ActorAddress.init(path:)) }
 
@@ -116,7 +126,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       // Replicas compare outputs, and release 0.4.0 has none for a batch.
       if !isBatched { return SmallBytes(Reply.bytes { $0.append(littleEndian: epoch) }) }
     case .batch(let epoch, let records):
-      guard epoch == self.epoch, isUpgraded else { throw Stale() }
+      guard epoch == self.epoch, format >= .outbox else { throw Stale() }
       return try apply(records: records.rawSpan, context)
     case .commit(let bytes): return try apply(format1: bytes.rawSpan, context)
     case .deliver(let delivery):
@@ -132,7 +142,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       context.cancelTimer(Self.name(of: ExactString(name), envelope.actor.path))
       enqueue(envelope, at: context.time, timer: ExactString(name))
     case .upgrade(let shardCount):
-      if !isUpgraded { upgrade(shardCount: Int(shardCount)) }
+      if format == .events { upgrade(shardCount: Int(shardCount)) }
       cold?.expireKeys(at: context.time)
     case .seal(let compacts):
       return try SmallBytes(encoding: seal(compacts: compacts, at: context.time))
@@ -147,7 +157,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       if indexes == nil { indexes = IndexTable() }
       indexes?.catalog.apply(change)
     case .archive(let renewal):
-      guard isUpgraded else { throw Stale() }
+      guard format >= .outbox else { throw Stale() }
       return try SmallBytes(encoding: ArchiveLease.renew(&archive, renewal, at: context.time))
     case .erase(let actor):
       guard Effects.current?.keyByteCount ?? 0 > 0 || cold?.keyByteCount ?? 0 > 0 else { break }
@@ -171,19 +181,9 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     return .empty
   }
 
-  mutating func upgrade(shardCount: Int) {
-    let effects = Effects.current!
-    var outbox = Outbox(
-      shardCount: shardCount, after: effects.acknowledged(by: Outbox.handlerName) ?? 0)
-    outbox.read(effects.events)
-    _ = effects.perform(.remove(Outbox.handlerName))
-    held = Format2(outbox: outbox)
-    mailboxes = mailboxes.mapValues { $0.filter(separatingTimers: true) { _ in true } }
-  }
-
   /// Prepares a state that may lack its last commits to begin a new history.
   mutating func recover(shardCount: Int, now nanoseconds: UInt64) {
-    if !isUpgraded { upgrade(shardCount: shardCount) }
+    if format == .events { upgrade(shardCount: shardCount) }
     held?.outbox.skipLostIndices(now: nanoseconds)
     indexes?.catalog.distrustUniqueIndexes()
     archive = nil
@@ -211,7 +211,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
         try apply(commit, state: state.rawSpan, prefix.change, context)
       } else if kind == IndexChange.kind {
         guard indexes != nil else { throw Stale() }
-        let (hasRuns, gaps) = (cold != nil, indexGaps)
+        let (hasRuns, gaps) = (format == .runs, indexGaps)
         try indexes!.applyChange(from: &input, hasRuns: hasRuns, gaps: gaps)
       } else {
         let own = try apply(ActorCommand(kind: kind, from: &input).kind, isBatched: true, context)
@@ -221,21 +221,12 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     return output
   }
 
-  private mutating func apply(format1 bytes: RawSpan, _ context: ApplyContext) throws -> SmallBytes
-  {
-    var (input, epoch) = (ByteReader(bytes), UInt64(0))
-    let commit = try Commit(format1: &input, epoch: &epoch)
-    guard epoch == self.epoch else { throw Stale() }
-    try apply(commit, state: commit.state, SizeChange(), context)
-    return SmallBytes(copying: commit.result)
-  }
-
-  private mutating func apply(
+  mutating func apply(
     _ commit: borrowing Commit, state: RawSpan, _ change: SizeChange, _ context: ApplyContext
   ) throws {
     if case let number = commit.consumed, number != 0 {
       let wasThere = withMailbox(ActorAddress(name: commit.name).path) { $0.remove(number) }
-      if isUpgraded, !wasThere { throw Stale() }
+      if format >= .outbox, !wasThere { throw Stale() }
     }
     if let effects = commit.effects {
       if effects.restores { return try restore(commit, effects, change, context) }
@@ -243,7 +234,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       if effects.deletes, !commit.hasState { removeState(of: commit.name) }
       apply(effects, of: ActorAddress(name: commit.name), context)
     }
-    if commit.isDelta, cold != nil, change.count == 0, !states.contains(commit.name) {
+    if commit.isDelta, format == .runs, change.count == 0, !states.contains(commit.name) {
       cold?.changes.append(sized: state, to: commit.name)
     } else if commit.hasState {
       states.apply(state, isDelta: commit.isDelta, to: commit.name)
@@ -278,11 +269,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     }
     for timer in effects.timers { set(timer, of: actor, context) }
     for envelope in effects.messages {
-      if isUpgraded {
-        held?.outbox.append(envelope)
-      } else {
-        Effects.current?.emit(Reply.bytes(envelope.append), type: Outbox.eventType)
-      }
+      if format == .events { Outbox.emit(envelope) } else { held?.outbox.append(envelope) }
     }
   }
 
@@ -384,22 +371,23 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   ) {
     messageCount += 1
     let path = envelope.actor.path
+    let hasOutbox = format >= .outbox
     let message = Message(
       number: messageCount, invocation: envelope.invocation, timer: timer, failures: failures,
-      crashes: crashes, arrivedAt: isUpgraded ? time : nil)
-    withMailbox(path) { [isUpgraded] mailbox in
-      if announces, mailbox.head == nil || isUpgraded && timer != nil {
+      crashes: crashes, arrivedAt: hasOutbox ? time : nil)
+    withMailbox(path) { mailbox in
+      if announces, mailbox.head == nil || hasOutbox && timer != nil {
         // A deposed leader may have registered it after the upgrade, and it would retain all events.
-        if isUpgraded { _ = Effects.current?.perform(.remove(Outbox.handlerName)) }
+        if hasOutbox { _ = Effects.current?.perform(.remove(Outbox.handlerName)) }
         Effects.current?.emit(Array(path.text.utf8), type: Self.arrivalType)
       }
-      mailbox.append(message, separatingTimers: isUpgraded)
+      mailbox.append(message, separatingTimers: hasOutbox)
     }
   }
 
   private mutating func removeMessages(of path: ExactString, where isRemoved: (Message) -> Bool) {
-    withMailbox(path) { [isUpgraded] mailbox in
-      mailbox = mailbox.filter(separatingTimers: isUpgraded) { !isRemoved($0) }
+    withMailbox(path) { [hasOutbox = format >= .outbox] mailbox in
+      mailbox = mailbox.filter(separatingTimers: hasOutbox) { !isRemoved($0) }
     }
   }
 
@@ -427,7 +415,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 extension ActorShard {
   package func fastEncode(to encoder: inout FastEncoder) throws {
     let optionals = [
-      isUpgraded, uploads != nil, cold != nil, staged != nil, indexes != nil, archive != nil,
+      held != nil, uploads != nil, cold != nil, staged != nil, indexes != nil, archive != nil,
       erasures != nil, renames != nil,
     ]
     try encoder.beginRecord(fieldCount: 6 + optionals.count { $0 })

@@ -37,7 +37,7 @@ struct TurnEffects: Sendable {
   /// Whether it sends a message or sets a timer.
   var addsWork: Bool { !messages.isEmpty || timers.contains { $0.setting != nil } }
 
-  fileprivate var flags: CommitFlags {
+  var flags: CommitFlags {
     (deletes ? CommitFlags.deletes : []).union(discardsMessages ? .discardsMessages : [])
       .union(restores ? .restores : [])
   }
@@ -62,7 +62,7 @@ extension TurnEffects {
     }
   }
 
-  fileprivate init(_ flags: CommitFlags, listsFrom input: inout ByteReader) throws {
+  init(_ flags: CommitFlags, listsFrom input: inout ByteReader) throws {
     self.init(
       deletes: flags.contains(.deletes), discardsMessages: flags.contains(.discardsMessages),
       restores: flags.contains(.restores))
@@ -76,7 +76,7 @@ extension TurnEffects {
 }
 
 /// Format 1 has the first three.
-private struct CommitFlags: OptionSet {
+struct CommitFlags: OptionSet {
   let rawValue: UInt8
 
   static var discardsMessages: Self { Self(rawValue: 1) }
@@ -92,8 +92,7 @@ private struct CommitFlags: OptionSet {
 /// All that one run of a method changes, as a view of a command's bytes.
 ///
 /// ```
-///   in a batch   1  flags  type  key  (call  result | consumed)  [state]  [messages  timers]  [CallKey]
-///   format 1     1  type  key  epoch  consumed  flags  [state]  result  messages  timers
+///   1  flags  type  key  (call  result | consumed)  [state]  [messages  timers]  [CallKey]
 /// ```
 struct Commit: ~Escapable {
   /// The encoded `ActorAddress`.
@@ -108,7 +107,7 @@ struct Commit: ~Escapable {
   let effects: TurnEffects?
   /// The idempotency key under which the result is kept too.
   let key: CallKey?
-  private let flags: CommitFlags
+  let flags: CommitFlags
 
   static let kind: UInt8 = 1
   /// More than a command needs beside a commit's name, result, state and effects, or beside a message.
@@ -149,21 +148,6 @@ struct Commit: ~Escapable {
     state = try flags.contains(.state) ? input.fieldSpan() : input.fields(0)
     effects = flags.contains(.effects) ? try TurnEffects(flags, listsFrom: &input) : nil
     key = flags.contains(.key) ? try CallKey(from: &input) : nil
-  }
-
-  // MARK: Format 1, which is only replayed
-
-  @_lifetime(copy input) @_lifetime(input: copy input)
-  init(format1 input: inout ByteReader, epoch: inout UInt64) throws {
-    name = try input.fields(2)
-    call = nil
-    key = nil
-    epoch = try input.number()
-    consumed = try input.number()
-    flags = CommitFlags(rawValue: try input.number())
-    state = try flags.contains(.state) ? input.fieldSpan() : input.fields(0)
-    result = try input.fieldSpan()
-    effects = try TurnEffects(flags, listsFrom: &input)
   }
 }
 

@@ -6,11 +6,11 @@ final class LazyFailure: Sendable {
 
   var reason: String? { stored.withLock { $0 } }
 
-  /// Runs in the task that is about to see the stand-in, and keeps it from calling actors.
+  /// Runs in the task that is about to see the placeholder, and keeps it from calling actors.
   func record(_ reason: String) {
     stored.withLock { $0 = reason }
     if let turn = Turn.current {
-      turn.doom = reason
+      turn.failureReason = reason
     } else {
       unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
     }

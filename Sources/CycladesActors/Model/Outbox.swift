@@ -28,7 +28,7 @@ struct Outbox: Codable {
   /// None is empty.
   private(set) var queues: [Int: Queue] = [:]
   /// The index of the last message.
-  private(set) var last: UInt64
+  var last: UInt64
 
   init(shardCount: Int, after last: UInt64) {
     self.shardCount = shardCount
@@ -52,26 +52,5 @@ struct Outbox: Codable {
       queue.byteCount -= queue.messages.removeFirst().envelope.byteCount
     }
     if !queue.messages.isEmpty { queues[target] = queue }
-  }
-
-  // MARK: Format 1
-
-  // There a message is an event, which is retained until this handler has acknowledged it.
-
-  static let eventType = "message"
-  static let handlerName = "relay"
-
-  /// Appends the messages among the events after `last`.
-  mutating func read(_ events: EventLog) {
-    while last < events.last {
-      let found = events.read(Self.eventType, after: last, countMax: 4096)
-      for event in found.events {
-        var input = ByteReader(event.bytes.rawSpan)
-        last = event.index - 1
-        // The shard has encoded it.
-        append(try! Envelope(from: &input))
-      }
-      last = found.through
-    }
   }
 }

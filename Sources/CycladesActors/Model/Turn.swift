@@ -11,7 +11,7 @@ final class Turn: @unchecked Sendable {
     var effects: TurnEffects?
     var awaited: [ActorAddress] = []
     var deletedState: ComparableState?
-    var doom: String?
+    var failureReason: String?
     /// The entries of unique indexes that the run has begun to claim, and whether it has got each.
     var claims: [[UInt8]: Bool]?
   }
@@ -38,15 +38,15 @@ final class Turn: @unchecked Sendable {
   private let storage = Lock(Storage())
   /// Atomic, because a signal handler sets it.
   private let rawBlame = Atomic<UInt8>(0)
-  private let isDoomed = Atomic(false)
+  private let hasFailureReason = Atomic(false)
 
   func begin(_ actor: ActorAddress, callers: [ActorAddress]) {
     storage.withLock {
       $0.isRunning = true
-      $0.doom = nil
+      $0.failureReason = nil
       $0.claims = nil
     }
-    isDoomed.store(false, ordering: .relaxed)
+    hasFailureReason.store(false, ordering: .relaxed)
     self.actor = actor
     self.callers = callers
     isReadOnly = false
@@ -66,12 +66,12 @@ final class Turn: @unchecked Sendable {
     }
   }
 
-  /// Set if the method has seen a stand-in for an entry; see `LazyEntries`. It then fails, as do its calls.
-  var doom: String? {
-    get { isDoomed.load(ordering: .relaxed) ? storage.withLock { $0.doom } : nil }
+  /// Set if the method has seen a placeholder for an entry; see `LazyEntries`. It then fails, as do its calls.
+  var failureReason: String? {
+    get { hasFailureReason.load(ordering: .relaxed) ? storage.withLock { $0.failureReason } : nil }
     set {
-      storage.withLock { $0.doom = newValue }
-      isDoomed.store(true, ordering: .relaxed)
+      storage.withLock { $0.failureReason = newValue }
+      hasFailureReason.store(true, ordering: .relaxed)
     }
   }
 

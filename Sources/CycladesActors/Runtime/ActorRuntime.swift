@@ -26,7 +26,6 @@ final class ActorRuntime {
   let commandBytesMax: Int
   let logger: Logger
   let callNanosecondsMax: UInt64
-  let bug: ActorBug?
   var counts = ActorCounts()
   var slots = WorkPool()
   /// Set before the start, if there is a limit.
@@ -97,7 +96,6 @@ final class ActorRuntime {
     self.commandBytesMax = commandBytesMax
     self.logger = logger
     (reactor, node) = (access.reactor, access.node)
-    bug = options.plantedBug
     callNanosecondsMax = (Instant(nanoseconds: 0) + options.callTimeout).nanoseconds
     terms = Array(repeating: nil, count: options.shards)
     isWoken = Array(repeating: false, count: options.shards)

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 import CycladesState
 import CycladesTransport
@@ -94,7 +95,7 @@ final class Backpressure {
       cause = "its first message fails"
     } else if mailbox.replies.count >= runtime.options.queuedCallsMax {
       cause = "`queuedCallsMax` calls are waiting for it"
-    } else if mailbox.isStalled || runtime.bug == .mailboxDeadlock {
+    } else if mailbox.isStalled || planted("mailboxDeadlock") {
       cause = "it has had no room for a sixth of `callTimeout`"
     } else {
       return nil

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 import CycladesReplication
 import CycladesState
@@ -87,7 +88,7 @@ final class Indexer {
     guard state.indexes != nil || !runtime.indexes.isEmpty else { return }
     let catalog = state.indexes?.catalog ?? IndexCatalog()
     let isCurrent = catalog.matches(runtime.indexes)
-    if runtime.bug == .staleIndexRow, runtime.indexes.isEmpty { return }
+    if planted("staleIndexRow"), runtime.indexes.isEmpty { return }
     if !isCurrent { log(.declare(runtime.indexes)) }
     scheduler.maintainsIndexes = true
     scheduler.isFillingIndexes = !isCurrent || catalog.hasFills

@@ -16,7 +16,7 @@ struct KeysRequest: Codable {
   func serve(in shard: UInt32, _ runtime: ActorRuntime, _ answer: @escaping (SmallBytes?) -> Void) {
     runtime.confirmRead(of: shard) { machine in
       guard let state = machine?.state else { return answer(nil) }
-      guard state.cold != nil else {
+      guard state.format == .runs else {
         return answer(try? SmallBytes(encoding: state.states.keys(ofType: type, from: cursor)))
       }
       let after = cursor?.after

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 import CycladesState
 import CycladesTransport
@@ -38,7 +39,7 @@ final class MessageRelay {
     self.shard = shard
     self.gate = gate
     self.runtime = runtime
-    if runtime.bug == .forgetsOutbox, let outbox = machine.state.held?.outbox {
+    if planted("forgetsOutbox"), let outbox = machine.state.held?.outbox {
       routes = outbox.queues.mapValues { _ in Route(delivered: outbox.last) }
     }
   }

@@ -42,8 +42,9 @@ final class OutgoingCalls {
     /// Its last attempt or inquiry.
     var sent: (to: NodeID, at: Instant)?
     var isInquiring = false
-    /// The node in whose window it counts, and the one for whose window it waits.
+    /// The node whose `SendWindow` counts this call as in flight.
     var occupies: NodeID?
+    /// The node whose `SendWindow` is full, and keeps this call waiting.
     var queuesFor: NodeID?
     let index: Int
   }

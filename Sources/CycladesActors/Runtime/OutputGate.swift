@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 import CycladesState
 import CycladesTransport
@@ -160,12 +161,12 @@ final class OutputGate {
     if open === batch { open = nil }
     flight = .waiting
     if batch.command.byteCount == 0 {
-      if runtime.bug == .staleRead { return landed(.committed) }
+      if planted("staleRead") { return landed(.committed) }
       return runtime.access.confirmRead(of: shard, onConfirmation)
     }
     runtime.budget.noteWrite(byteCount: batch.command.byteCount)
     runtime.access.write(batch.command.bytes, to: shard, onReply)
-    if runtime.bug == .staleCommit {
+    if planted("staleCommit") {
       let copy = Self.header(epoch: epoch + 1) + batch.command.bytes[header.count...]
       runtime.access.write(copy, to: shard) { _ in }
     }

@@ -65,7 +65,10 @@ final class RecordRouter: ShardObserver {
   private func receive(
     _ call: borrowing CallRecord, _ bytes: RawSpan, about shard: UInt32, from sender: NodeID
   ) {
-    if let leader = runtime.leader(of: shard) { return leader.accept(call, from: sender) }
+    if let leader = runtime.leader(of: shard) {
+      guard call.isForShard else { return leader.accept(call, from: sender) }
+      return ShardRequests.serve(call, from: sender, at: leader, runtime)
+    }
     if let term = runtime.term(of: shard) { return term.postpone(bytes, call.id, from: sender) }
     runtime.send(
       .redirect(call.id, leader: runtime.access.knownLeader(of: shard), isVoid: true), about: shard,

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 import CycladesReplication
 import CycladesState
@@ -289,7 +290,7 @@ final class Scheduler {
       case .success(let found):
         use(found.row)
         runtime.coldReadCounts[Int(shard)] += found.readCount
-      case .failure where runtime.bug == .damageIsAbsence: loaded(nil, into: activation)
+      case .failure where planted("damageIsAbsence"): loaded(nil, into: activation)
       case .failure(let error) where error.isPermanent:
         activation.storedState = .failure(error)
         activation.load = .done

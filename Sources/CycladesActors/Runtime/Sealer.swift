@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 import CycladesReplication
 import CycladesState
@@ -32,7 +33,7 @@ struct Sealer {
       if deleted > (isShort ? cold.peakByteCount / 64 : max(cold.peakByteCount / 4, sealBytes)) {
         return true
       }
-      if isShort, !budget.ignoresRewrites, hasReplacedRows(machine) { return true }
+      if isShort, !planted("rewritesFillDisk"), hasReplacedRows(machine) { return true }
     }
     // A buffer takes room in the log, in a snapshot and in its run, so a short disk gets small ones.
     let bytesMax =

@@ -1,4 +1,5 @@
 import CycladesOperations
+import CycladesPlanted
 import CycladesReplicated
 import CycladesReplication
 import CycladesState
@@ -132,7 +133,6 @@ final class ShardLeader {
         .answer(id, CallResult.failure(code, reason).encoded, isFinal: false), about: shard,
         to: origin)
     }
-    if record.isForShard { return serve(record.invocation, id, from: origin) }
     switch calls.admit(id, at: now) {
     case .new: break
     case .ignored: return
@@ -154,10 +154,10 @@ final class ShardLeader {
     activation.callCount += 1
     if CallIdentity.mayWrap(record.invocation),
       let identity = work.unwrapIdentity(
-        renames: runtime.bug == .keyHasOneName ? nil : aliases[activation.actor.type])
+        renames: planted("keyHasOneName") ? nil : aliases[activation.actor.type])
     {
       let isFirst =
-        runtime.bug == .concurrentKeyRunsTwice
+        planted("concurrentKeyRunsTwice")
         || identified.begin(work, identity, of: activation.actor)
       if isFirst, !admit(work, activation) { admitDuplicates(of: identity, activation) }
       return
@@ -168,7 +168,7 @@ final class ShardLeader {
 
   /// Queues a call with a `CallIdentity`, or looks for its key in the runs; false if it was answered.
   private func admit(_ work: Work, _ activation: Activation) -> Bool {
-    if let key = work.key, let machine, machine.state.cold != nil,
+    if let key = work.key, let machine, machine.state.format == .runs,
       machine.keptResult(work.identity!, of: activation.actor, at: runtime.logTime) == nil,
       case let lookups = machine.state.lookups(of: key, of: activation.actor), !lookups.isEmpty
     {
@@ -265,48 +265,16 @@ final class ShardLeader {
       runtime.send(.redirect(id, leader: nil, isVoid: true), about: shard, to: origin)
       return true
     }
-    guard let kept = machine.keptResult(id), runtime.bug != .retryRunsTwice else { return false }
+    guard let kept = machine.keptResult(id), !planted("retryRunsTwice") else { return false }
     if kept.sequence == id.sequence {
       runtime.send(.answer(id, kept.result, isFinal: true), about: shard, to: origin)
     }
     return kept.sequence >= id.sequence
   }
 
-  /// Serves a call to `ActorAddress.shard`.
-  private func serve(_ bytes: RawSpan, _ id: CallID, from origin: NodeID) {
-    // Without a result, the caller tries again.
-    let answer = { [runtime, shard] (result: SmallBytes?) in
-      let reply = result.map { NodeMessage.answer(id, $0, isFinal: true) }
-      runtime.send(reply ?? .redirect(id, leader: nil, isVoid: false), about: shard, to: origin)
-    }
-    let wrapper = CallIdentity.mayWrap(bytes) ? CallIdentity.unwrap(bytes) : nil
-    let stableID = wrapper?.identity.client?.id ?? id
-    var input = ByteReader(bytes, at: wrapper?.offset ?? 0)
-    guard let method = try? input.text(), input.read(UInt32.self) == 1,
-      let argument = try? input.fieldSpan()
-    else { return }
-    let encoded = method == Delivery.method ? .empty : SmallBytes(copying: argument)
-    if method == KeysRequest.method, let request: KeysRequest = try? encoded.decoded() {
-      return request.serve(in: shard, runtime, answer)
-    }
-    if method == IndexRequest.method, let request: IndexRequest = try? encoded.decoded() {
-      return request.serve(in: shard, runtime, answer)
-    }
-    if method == ClaimInquiry.method, let inquiry: ClaimInquiry = try? encoded.decoded() {
-      return inquiry.serve(at: self, runtime, answer)
-    }
-    if method == WatchRequest.method, let request: WatchRequest = try? encoded.decoded() {
-      return watchers.serve(request, answer)
-    }
-    if method == ArchiveRenewal.method, let renewal: ArchiveRenewal = try? encoded.decoded() {
-      return runtime.propose(.archive(renewal), to: shard, answer)
-    }
-    input = ByteReader(argument)
-    guard method == Delivery.method, let delivery = try? Delivery(from: &input) else {
-      return SetAsideRequest.serve(
-        encoded, stableID, in: shard, runtime, answer)
-    }
-    if !delivery.messages.isEmpty { gate.append(.deliver(delivery), byteCount: argument.byteCount) }
+  /// Commits messages from another shard, and answers with the mailboxes that are then full.
+  func accept(_ delivery: Delivery, byteCount: Int, _ answer: @escaping (SmallBytes?) -> Void) {
+    if !delivery.messages.isEmpty { gate.append(.deliver(delivery), byteCount: byteCount) }
     gate.hold { [self] isDone in
       guard isDone, let state = runtime.access.machine(of: shard)?.state else { return answer(nil) }
       for message in delivery.messages { scheduler.wake(recipient: message.envelope.actor) }
@@ -321,7 +289,7 @@ final class ShardLeader {
     if work.effects != nil || work.bottleneck != nil {
       runtime.backpressure.account(for: work, relay)
     }
-    if runtime.bug == .sendsBeforeCommit, work.effects != nil {
+    if planted("sendsBeforeCommit"), work.effects != nil {
       relay.deliverAtOnce(exchange(&work.effects!.messages, with: []))
     }
     if work.hasFailed { runtime.counts.failures += 1 }
@@ -338,7 +306,7 @@ final class ShardLeader {
       {
         commit(work, activation)
       }
-      if runtime.bug == .repliesBeforeCommit {
+      if planted("repliesBeforeCommit") {
         runtime.send(.answer(call.id, work.result, isFinal: true), about: shard, to: call.origin)
       }
     } else {
@@ -360,7 +328,7 @@ final class ShardLeader {
     let prefix = sealer.prefix(for: &state, work, of: activation, at: runtime.reactor.now)
     let stagedByteCount = prefix?.isStaged == true ? stateByteCount : 0
     var key = work.keptKey
-    if key != nil, !activation.rules.usesLatestFormats || runtime.bug == .keyIgnoresArguments {
+    if key != nil, !activation.rules.usesLatestFormats || planted("keyIgnoresArguments") {
       key?.digest = nil
     }
     let erases = work.effects?.erases == true && activation.rules.usesLatestFormats
@@ -381,7 +349,7 @@ final class ShardLeader {
   }
 
   private func ended(_ batch: OutputGate.Batch, isDone: Bool) {
-    guard isDone || runtime.bug == .survivesPredecessor else { return resign() }
+    guard isDone || planted("survivesPredecessor") else { return resign() }
     batch.works.prefetchAll()
     for work in batch.works { prefetch(ObjectIdentifier(work.activation!), byteCount: 192) }
     for work in batch.works {
@@ -414,7 +382,7 @@ final class ShardLeader {
     if calls.remove(call.id) {
       runtime.send(
         .answer(call.id, work.result, isFinal: call.isCommitting), about: shard, to: call.origin)
-    } else if runtime.bug == .timeoutRestartsShard {
+    } else if planted("timeoutRestartsShard") {
       runtime.later(resign)
     }
     runtime.slots.release(work)
@@ -429,7 +397,7 @@ final class ShardLeader {
     }
     if let blame = work.blame { return blame == .trapped ? 1 : Self.suspicionsMax }
     let isExcused = work.isExcused || CallResult(decoding: work.result).needsAnotherRelease
-    return isExcused && runtime.bug != .rolloutSetsAside ? nil : runtime.options.messageAttemptsMax
+    return isExcused && !planted("rolloutSetsAside") ? nil : runtime.options.messageAttemptsMax
   }
 
   /// Counts a message's failure in the log. Without a limit only the first is counted, which tells

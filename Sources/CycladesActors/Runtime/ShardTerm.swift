@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 import CycladesState
 
@@ -27,7 +28,7 @@ final class ShardTerm {
   private var needsEpoch: Bool {
     guard early.isEmpty, let machine else { return !early.isEmpty }
     return machine.state.hasMessages || MessageRelay.hasBacklog(machine)
-      || !machine.state.isUpgraded || machine.state.erasures != nil
+      || machine.state.format == .events || machine.state.erasures != nil
       || runtime.hasNewRenames(for: machine.state)
       || Sealer.dueSeal(machine, runtime.budget) != nil || Indexer.hasWork(machine.state, runtime)
   }
@@ -59,7 +60,7 @@ final class ShardTerm {
   /// that has been made changes nothing else.
   private func expireKeys() {
     let slackMilliseconds: UInt64 = 1000
-    guard let machine, machine.state.isUpgraded else { return }
+    guard let machine, machine.state.format >= .outbox else { return }
     let buffered = runtime.memory == nil ? nil : machine.effects.nextKeyExpiry
     let expiry = min(buffered ?? .max, machine.state.cold?.nextKeyExpiry ?? .max)
     guard expiry < .max, expiry + slackMilliseconds <= runtime.logTime,
@@ -78,12 +79,12 @@ final class ShardTerm {
     guard !isClaiming, needsEpoch else { return }
     isClaiming = true
     // Format 1 is only replayed.
-    machine?.state.isUpgraded == true ? claim(isPrepared: true) : upgrade(claim)
+    (machine?.state.format ?? .events) >= .outbox ? claim(isPrepared: true) : upgrade(claim)
   }
 
   private func claim(isPrepared: Bool) {
     guard isPrepared, !isOver, let machine else { return end() }
-    guard runtime.bug != .lateClaim else {
+    guard !planted("lateClaim") else {
       return runtime.propose(.claim, to: shard) { [self] output in
         begin(epoch: output?.withBytes { $0.littleEndianInteger(as: UInt64.self) })
       }

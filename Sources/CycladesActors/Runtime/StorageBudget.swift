@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplicated
 import CycladesReplication
 import CycladesState
@@ -47,8 +48,6 @@ struct StorageBudget {
   /// Set when a full disk is no longer waited for, until it has room.
   private var leavesFullDiskBehind = false
   private let hasSpareReplica: Bool
-  /// A planted bug.
-  let ignoresRewrites: Bool
   /// What the leaders may write until the next tick.
   private var burstBytes = Int.max
   /// Whether the actors that were not used lately are to be evicted now.
@@ -70,7 +69,6 @@ struct StorageBudget {
     byteCount = nodeBytes / reactorCount
     self.alarms = alarms
     hasSpareReplica = options.replicationFactor >= 3
-    ignoresRewrites = options.plantedBug == .rewritesFillDisk
   }
 
   /// The room for the commands that an archiver has yet to fetch.
@@ -112,7 +110,7 @@ struct StorageBudget {
         return state.reactors == 0 ? state.cluster.raisers : state.cluster.raisers.union([node])
       }
     }
-    let waits = status.isReclaiming && !ignoresRewrites
+    let waits = status.isReclaiming && !planted("rewritesFillDisk")
     let slow = update(.slowDisk, isBehind && status.isProgressing || waits)
     let short = update(.shortDisk, status.diskLevel >= .short)
     let full = update(.fullDisk, status.diskLevel >= .full)
@@ -131,13 +129,13 @@ struct StorageBudget {
     diskLevel =
       if leavesFullDiskBehind {
         .normal
-      } else if !exhausted.isEmpty, !isDispensable, !ignoresRewrites {
+      } else if !exhausted.isEmpty, !isDispensable, !planted("rewritesFillDisk") {
         .exhausted
       } else {
         !full.isEmpty ? .full : !short.isEmpty ? .short : .normal
       }
     let burst = diskLevel == .normal ? status.burstBytes.usual : status.burstBytes.whenShort
-    burstBytes = ignoresRewrites ? .max : min(burstBytes, 0) + burst
+    burstBytes = planted("rewritesFillDisk") ? .max : min(burstBytes, 0) + burst
     return notices
   }
 }

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesState
 import CycladesTransport
 
@@ -96,7 +97,7 @@ final class WatchSessions {
   @inline(__always) func noteChange(of activation: Activation) {
     guard !sessions.isEmpty, let found = watchers[activation.actor] else { return }
     let path = activation.actor.path
-    for session in found where session.poll != nil || runtime.bug != .lostWakeUp {
+    for session in found where session.poll != nil || !planted("lostWakeUp") {
       session.changed.insert(path)
     }
     hasChanges = true

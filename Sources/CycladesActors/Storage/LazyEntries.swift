@@ -4,7 +4,7 @@ import Synchronization
 /// Decodes the entries of a large collection when they are first used.
 ///
 /// A subscript cannot throw. So this is used only once the release is known to read the shard, and an
-/// entry that fails all the same dooms the method, which goes on with a stand-in.
+/// entry that fails all the same fails the method, which goes on with a placeholder.
 final class LazyEntries: @unchecked Sendable {
   /// Unchecked: the boxes here are never changed.
   private struct Decoded: @unchecked Sendable { let leaf: SlotTree.Leaf }

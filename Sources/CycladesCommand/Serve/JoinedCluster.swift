@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesTools
 import CycladesReplication
 import CycladesServer
@@ -53,9 +54,7 @@ struct JoinedCluster: Codable, Equatable {
   /// Saves it durably. Call it only after the node has started, because a node refuses a non-empty
   /// folder that is not its own.
   func save(in folder: String) throws {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    let bytes = [UInt8](try encoder.encode(self))
+    let bytes = Array(try JSON.encode(self).utf8)
     for name in Self.fileNames { try Files.replace("\(folder)/\(name)", in: folder, with: bytes) }
   }
 }

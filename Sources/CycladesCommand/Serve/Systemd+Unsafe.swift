@@ -1,9 +1,11 @@
 import CycladesTools
+import CycladesTransport
 import Glibc
 
 /// Sends a state such as `READY=1` to the service manager, if there is one; see sd_notify(3).
 func notifyServiceManager(_ state: String) {
-  guard var path = environmentValue("NOTIFY_SOCKET").map({ Array($0.utf8) }), !path.isEmpty else {
+  guard var path = environmentVariable("NOTIFY_SOCKET").map({ Array($0.utf8) }), !path.isEmpty
+  else {
     return
   }
   // An address in the abstract namespace.

@@ -22,8 +22,8 @@ extension MapReduce {
   ///
   /// ```swift
   /// var job = JobConfiguration(
-  ///   job: "join", inputs: ["orders.csv", "redis://10.0.0.1:7001/customer:"],
-  ///   output: "redis://10.0.0.1:7001/bought:")
+  ///   job: "wordcount", inputs: ["redis://10.0.0.1:7001/review:"],
+  ///   output: "redis://10.0.0.1:7001/word:")
   /// let jobs = JobRegistry.builtin.withStores
   /// let summary = try await MapReduce.withStore(job, jobs: jobs, logger: logger) { job in
   ///   try await MapReduce.onThread {

@@ -2,6 +2,7 @@ internal import CycladesClient
 internal import CycladesMapReduce
 internal import CycladesStatus
 internal import CycladesStore
+internal import CycladesSupport
 internal import CycladesTransport
 internal import FoundationEssentials
 
@@ -60,7 +61,7 @@ struct StoreOutput {
 
   /// The encoded `StoreWriting`, which is sent to the workers and stored in the job marker.
   var description: [UInt8] {
-    get throws { Array(try JSONEncoder().encode(writing)) }
+    get throws { Array(try JSON.encode(writing).utf8) }
   }
 
   /// Sets the job marker, and fences the job that held it.

@@ -1,5 +1,6 @@
 internal import CycladesClient
 internal import CycladesMapReduce
+internal import CycladesReplication
 internal import CycladesRing
 internal import CycladesStatus
 internal import CycladesStore

@@ -1,17 +1,12 @@
 extension JobRegistry {
-  /// The built-in jobs: `wordcount`, `grep`, `index`, `sort`, `topk`, `groupby`, `join`, `kmeans`,
-  /// `pagerank` and `stream`.
+  /// The built-in jobs on text: `wordcount`, `grep`, `index`, `sort` and `stream`. Those on tables run
+  /// from `cyclades mapreduce`.
   public static var builtin: JobRegistry {
     var jobs = JobRegistry()
     jobs.register(WordCount.self)
     jobs.register(Grep.self)
     jobs.register(InvertedIndex.self)
     jobs.register(Sort.self)
-    jobs.register(TopK.self)
-    jobs.register(GroupBy.self)
-    jobs.register(StoreJoin.self)
-    jobs.register(KMeans.self)
-    jobs.register(PageRank.self)
     jobs.add(StreamJob.code)
     let steps = [
       JobCode(TableGroupBy.self), JobCode(TableSort.self), JobCode(TableJoin.self),

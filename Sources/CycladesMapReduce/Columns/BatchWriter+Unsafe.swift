@@ -63,8 +63,8 @@ struct ResultColumn {
 
   func flush(into output: inout ReduceOutput) throws {
     guard unsafe rows.pointee.count > 0, let writer = output.rows else { return }
-    let values = try unsafe takeColumns(areText: !writer.isParquet)
-    if writer.isParquet {
+    let values = try unsafe takeColumns(areText: !writer.omitsKeys)
+    if writer.omitsKeys {
       try unsafe output.part.write(values, rows: batch.count)
     } else {
       unsafe writer.write(values, of: batch.raw, into: &output.text)

@@ -155,26 +155,9 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
   }
 
   private mutating func escapeJSON(from: Int) {
-    let text = unsafe UnsafeRawBufferPointer(start: start + from, count: used - from)
-    func isPlain(_ byte: UInt8) -> Bool {
-      byte >= 0x20 && byte != UInt8(ascii: "\"") && byte != UInt8(ascii: "\\")
-    }
-    guard unsafe !text.allSatisfy(isPlain) else { return }
-    let bytes = unsafe [UInt8](text)
+    guard let escaped = span.extracting(droppingFirst: from).escapedForJSON() else { return }
     used = from
-    let digits = Array("0123456789abcdef".utf8)
-    for byte in bytes {
-      if isPlain(byte) {
-        append(byte)
-      } else if byte >= 0x20 {
-        append(UInt8(ascii: "\\"))
-        append(byte)
-      } else {
-        append("\\u00")
-        append(digits[Int(byte >> 4)])
-        append(digits[Int(byte & 15)])
-      }
-    }
+    append(bytes: escaped)
   }
 
   /// Empties the buffer and keeps its memory.

@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 internal import CycladesReplication
 import Glibc
@@ -97,4 +98,10 @@ extension ByteWriter {
 /// Folds a hash into an ordered digest.
 func mix(_ digest: UInt64, _ hash: UInt64) -> UInt64 {
   (digest &* 0x9E37_79B9_7F4A_7C15 ^ hash) &* 0xC2B2_AE3D_27D4_EB4F
+}
+
+extension RawSpan {
+  @inline(__always) func allSatisfy(_ test: (UInt8) -> Bool) -> Bool {
+    byteOffsets.allSatisfy { test(byte($0)) }
+  }
 }

@@ -102,50 +102,6 @@ extension RawSpan {
     }
   }
 
-  /// Throws if a line is not a complete CSV record.
-  ///
-  /// Text between a closing quote and the separator would be lost, so it makes the record bad. A
-  /// quoted field that continues on the next line fails the whole job: jobs read lines so that
-  /// workers can share a file, and would take the rest of the field for another record.
-  func checkQuotes(_ separator: UInt8) throws {
-    guard let quote = firstOffset(of: UInt8.quote) else { return }
-    if quote == 1, byte(0) == UInt8(ascii: "{") {
-      throw MapReduceError(.job, "the line is JSON; to read JSON Lines, use flags such as --by")
-    }
-    try withFields(separatedBy: separator, quote: .quote) { fields in
-      for index in 0..<fields.count
-      where fields[index].byteCount > 1 && fields[index].byte(0) == .space {
-        let text = fields[index].copied().drop(while: \.isBlank)
-        guard text.first == .quote, text.count(where: { $0 == .quote }) == 1 else { continue }
-        throw MapReduceError(
-          .job, "a quoted field has a blank before its quote; use flags such as --by")
-      }
-    }
-    let row = csvRecord(separator)
-    guard !row.is_malformed else {
-      throw MapReduceError(
-        .job,
-        "a quoted field has text after its closing quote; for backslash escapes, "
-          + "use flags such as --by")
-    }
-    guard !row.is_open else {
-      throw MapReduceError(
-        .input,
-        "a quoted field continues on the next line, but this job needs one record per line; "
-          + "remove the newlines from quoted fields, or use flags such as --by")
-    }
-  }
-
-  /// The line without a trailing carriage return or a leading byte order mark.
-  var lineText: RawSpan {
-    @_lifetime(copy self) get {
-      let isMarked = byteCount >= 3 && byte(0) == 0xEF && byte(1) == 0xBB && byte(2) == 0xBF
-      let start = isMarked ? 3 : 0
-      let isReturned = byteCount > start && byte(byteCount - 1) == UInt8(ascii: "\r")
-      return extracting(start..<(isReturned ? byteCount - 1 : byteCount))
-    }
-  }
-
   /// Calls `body` with the key and value of a record written as `OutputFormat.pairs`. Returns nil
   /// if the record is malformed.
   public func withPair<R>(_ body: (_ key: RawSpan, _ value: RawSpan) throws -> R) rethrows -> R? {

@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CycladesTransport
 import Glibc
 
@@ -33,8 +34,8 @@ struct FileIdentity: Hashable, Sendable {
   }
 }
 
-/// File system calls, with errors that name the path.
-enum Files {
+/// What jobs add: the identity of an input, and errors with a job's codes.
+extension Files {
   /// The result of `stat`.
   struct Status {
     var isRegular: Bool
@@ -45,11 +46,6 @@ enum Files {
 
   static var temporaryFolder: String { environmentVariable("TMPDIR") ?? "/tmp" }
 
-  /// The system's description of an `errno` value.
-  static func reason(_ number: Int32 = errno) -> String {
-    unsafe String(cString: strerror(number))
-  }
-
   /// Returns the status of a path, following links, or nil with `errno` set.
   static func status(_ path: String) -> Status? {
     var info = stat()
@@ -59,7 +55,7 @@ enum Files {
       byteCount: Int(info.st_size), identity: FileIdentity(info))
   }
 
-  /// The result of `status`, `realPath` or `names` for a path; nil only if the path does not exist.
+  /// The result of `status`, `realPath` or `entries` for a path; nil only if the path does not exist.
   /// Any other failure throws, because it says nothing about what is there.
   static func ifPresent<Value>(
     _ call: (String) -> Value?, _ path: String, _ code: MapReduceError.Code,
@@ -72,7 +68,7 @@ enum Files {
 
   /// Opens an input file. Throws if it has changed since the job was planned.
   static func openInput(_ path: String, _ planned: FileIdentity) throws -> Int32 {
-    let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
+    let file = unsafe Glibc.open(path, O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { throw failed(.input, "read input", path) }
     do { try checkInput(file, path, planned) } catch {
       close(file)
@@ -94,12 +90,12 @@ enum Files {
 
   /// Whether a file reports size 0 but has content, as files in `/proc` do.
   static func isPseudoFile(_ path: String) -> Bool {
-    let file = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+    let file = unsafe Glibc.open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
     guard file >= 0 else { return false }
     defer { close(file) }
     var (byte, info) = (UInt8(0), stat())
     // Check the size again: an ordinary file may have been written meanwhile.
-    return unsafe read(file, &byte, 1) > 0 && fstat(file, &info) == 0 && info.st_size == 0
+    return unsafe Glibc.read(file, &byte, 1) > 0 && fstat(file, &info) == 0 && info.st_size == 0
   }
 
   /// Makes a path absolute without resolving its links.
@@ -114,35 +110,14 @@ enum Files {
     return unsafe String(cString: found)
   }
 
-  /// The names in a folder in byte order, without `.` and `..`; nil with errno.
-  static func names(in folder: String) -> [String]? {
-    guard let stream = unsafe opendir(folder) else { return nil }
-    defer { unsafe closedir(stream) }
-    var names: [String] = []
-    while true {
-      // Only `errno` distinguishes the end of the folder from an error.
-      errno = 0
-      guard let entry = unsafe readdir(stream) else { break }
-      let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) {
-        unsafe $0.withMemoryRebound(to: CChar.self, capacity: 256) { unsafe String(cString: $0) }
-      }
-      if name != "." && name != ".." { names.append(name) }
-    }
-    guard errno == 0 else { return nil }
-    return names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
-  }
-
   /// Whether a name matches one component of a glob pattern.
   static func matches(_ name: some StringProtocol, _ pattern: some StringProtocol) -> Bool {
     unsafe fnmatch(String(pattern), String(name), FNM_PERIOD) == 0
   }
 
-  /// Makes renames and new names in a folder durable.
-  static func syncFolder(_ folder: String) throws {
-    let file = unsafe open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard file >= 0 else { throw failed(.output, "open", folder) }
-    defer { close(file) }
-    guard fsync(file) == 0 else { throw failed(.output, "sync", folder) }
+  /// Makes renames and new names in an output durable.
+  static func syncOutput(_ folder: String) throws {
+    do { try syncFolder(folder) } catch { throw MapReduceError(.output, error.message) }
   }
 
   /// All bytes of a file.
@@ -154,16 +129,11 @@ enum Files {
 
   /// Reads a file piece by piece.
   static func forEachPiece(of path: String, _ body: (ArraySlice<UInt8>) throws -> Void) throws {
-    let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
-    guard file >= 0 else { throw failed(.input, "read", path) }
-    defer { close(file) }
-    var buffer = [UInt8](repeating: 0, count: 1 << 16)
-    while true {
-      let count = unsafe read(file, &buffer, buffer.count)
-      if count < 0 && errno == EINTR { continue }
-      guard count >= 0 else { throw failed(.input, "read", path) }
-      if count == 0 { return }
-      try body(buffer[..<count])
+    do {
+      let file = try OpenFile(reading: path)
+      while case let piece = try file.bytes(upTo: 1 << 16), !piece.isEmpty { try body(piece[...]) }
+    } catch let error as OpenFile.Failure {
+      throw failed(.input, "read", path, error.code)
     }
   }
 
@@ -175,26 +145,8 @@ enum Files {
   }
 
   static func failed(
-    _ code: MapReduceError.Code, _ what: String, _ path: String
+    _ code: MapReduceError.Code, _ what: String, _ path: String, _ number: Int32 = errno
   ) -> MapReduceError {
-    MapReduceError(code, "cannot \(what) '\(path)': \(reason())")
-  }
-}
-
-/// Writes all bytes to a standard stream.
-func writeAll(_ bytes: [UInt8], to descriptor: Int32) throws {
-  var written = 0
-  while written < bytes.count {
-    let count = unsafe bytes[written...].withUnsafeBytes {
-      unsafe write(descriptor, $0.baseAddress, $0.count)
-    }
-    if count < 0, errno == EINTR || errno == EAGAIN {
-      usleep(1000)
-      continue
-    }
-    // As after `| head`: the reader has all that it wants.
-    if count < 0, errno == EPIPE { return }
-    guard count > 0 else { throw Files.failed(.output, "write to", "-") }
-    written += count
+    MapReduceError(code, "cannot \(what) '\(path)': \(systemErrorText(number))")
   }
 }

@@ -1,3 +1,5 @@
+import CycladesReplication
+
 /// The job to run, its input and output, and its settings.
 public struct JobConfiguration: Sendable {
   /// The name of a registered job.
@@ -66,12 +68,7 @@ public struct JobConfiguration: Sendable {
   public var syncs = true
   /// The worker timeout: how long a worker may be silent before its tasks are also assigned to
   /// others. The default is 5 seconds.
-  public var timeout: Duration {
-    get { patience }
-    set { patience = newValue }
-  }
-  /// The worker timeout. Another name for ``timeout``.
-  public var patience = Duration.seconds(5)
+  public var timeout = Duration.seconds(5)
   /// Whether to use speculative execution: an idle worker repeats a task that takes much longer
   /// than the others.
   public var backups = true
@@ -97,12 +94,7 @@ public struct JobConfiguration: Sendable {
   var writesBinaryRows = false
 
   /// The faults to inject, for tests and demonstrations.
-  public var faultInjections: [FaultInjection] {
-    get { disturbances }
-    set { disturbances = newValue }
-  }
-  /// The faults to inject. Another name for ``faultInjections``.
-  public var disturbances: [Disturbance] = []
+  public var faultInjections: [FaultInjection] = []
 
   /// Makes a configuration with defaults for the rest.
   public init(job: String, arguments: [String] = [], inputs: [String], output: String) {
@@ -168,11 +160,8 @@ public enum OutputCompression: String, Sendable, Hashable, CaseIterable {
   }
 }
 
-/// A fault injection for tests. Another name for ``Disturbance``.
-public typealias FaultInjection = Disturbance
-
 /// A fault injection for tests: a signal sent to a worker after a given number of map tasks.
-public struct Disturbance: Sendable, Hashable {
+public struct FaultInjection: Sendable, Hashable {
   /// The worker to signal. Workers are numbered from 0 in the order in which they join.
   public var worker: Int
   /// The number of finished map tasks that triggers the signal.

@@ -2,8 +2,6 @@ internal import CycladesReplication
 import Glibc
 
 extension OutputLayout {
-  static let lostAndFound = CycladesReplication.Files.lostAndFound
-
   /// Whether an entry of an input folder is skipped: a hidden name or a job's metadata.
   static func isIgnoredInput(_ name: String, in folder: String) throws -> Bool {
     let path = "\(folder)/\(name)"
@@ -12,8 +10,8 @@ extension OutputLayout {
       return try Files.ifPresent(Files.status, path, .input)?.isDirectory != true
     }
     // Only root can read lost+found, which must not stop the root of a volume from being an input.
-    if name == lostAndFound { return unsafe access(path, R_OK) != 0 && errno == EACCES }
-    return try name == "MANIFEST" && hasSignature(path)
+    if name == Files.lostAndFound { return unsafe access(path, R_OK) != 0 && errno == EACCES }
+    return try name == legacyManifest && hasSignature(path)
   }
 
   /// Throws if a folder belongs to a running or unfinished job, whose parts may be incomplete.

@@ -2,15 +2,15 @@
 struct OutputLayout {
   /// The file extension of parts.
   var suffix = ""
-  /// Whether the output is laid out for other tools: the manifest has a name that they skip, and
-  /// there are no empty parts, from which they would infer the wrong column types.
+  /// Whether the output is laid out for other tools: it has no empty parts, from which they would infer the wrong column types.
   var isDataset = false
 
   static let signature = "cyclades-mapreduce 1"
   static let marker = "_JOB"
   static let success = "_SUCCESS"
   static let bad = "_BAD"
-  private static let manifests = ["MANIFEST", "_MANIFEST"]
+  static let manifest = "_MANIFEST"
+  private static let manifests = [manifest, legacyManifest]
 
   static func partName(_ partition: Int) -> String {
     let digits = String(partition)
@@ -50,7 +50,7 @@ struct OutputLayout {
     let lines = badRecords.map {
       "\(StandardInput.name(of: $0.path))\t\($0.offset)\t\($0.byteCount)\t\($0.reason)\n"
     }
-    let files = [(Self.manifests[isDataset ? 1 : 0], text), (Self.success, "")]
+    let files = [(Self.manifest, text), (Self.success, "")]
     return lines.isEmpty ? files : [(Self.bad, lines.joined())] + files
   }
 

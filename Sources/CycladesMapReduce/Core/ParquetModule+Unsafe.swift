@@ -1,4 +1,5 @@
 internal import CCycladesColumns
+internal import CycladesReplication
 internal import CycladesTransport
 import Glibc
 

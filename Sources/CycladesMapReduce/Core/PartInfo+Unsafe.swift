@@ -1,4 +1,5 @@
 internal import CCycladesShuffle
+internal import CycladesReplication
 /// The size, digest and counters of a finished part.
 struct PartInfo: Hashable, Sendable {
   var byteCount: Int

@@ -1,3 +1,5 @@
+import CycladesReplication
+import CycladesTransport
 import Glibc
 
 /// Shell-style glob patterns with `*`, `?`, `[…]`, `{a,b}`, and `**` for any depth of folders.
@@ -64,7 +66,7 @@ enum PathPattern {
     try alternatives(pattern).flatMap { alternative in
       let found = try matches(alternative)
       guard found.isEmpty, !hasWildcard(alternative), alternative != pattern else { return found }
-      throw MapReduceError(.input, "cannot read input '\(alternative)': \(Files.reason(ENOENT))")
+      throw MapReduceError(.input, "cannot read input '\(alternative)': \(systemErrorText(ENOENT))")
     }.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
   }
 
@@ -110,7 +112,7 @@ enum PathPattern {
     in folder: String, of part: Substring, _ pattern: String
   ) throws -> [String] {
     if hasWildcard(part) {
-      if let names = Files.names(in: folder.isEmpty ? "." : folder) {
+      if let names = Files.entries(in: folder.isEmpty ? "." : folder) {
         let matches = names.filter { Files.matches($0, part) }
         // A name such as "data [1]" does not match itself.
         return matches.isEmpty ? names.filter { $0 == part } : matches
@@ -126,7 +128,7 @@ enum PathPattern {
   }
 
   private static func unreadable(_ folder: String, _ pattern: String) -> MapReduceError {
-    let reason = Files.reason()
+    let reason = systemErrorText(errno)
     return MapReduceError(
       .input, "cannot expand input pattern '\(pattern)': cannot read folder '\(folder)': \(reason)")
   }

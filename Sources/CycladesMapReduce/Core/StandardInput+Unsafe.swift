@@ -1,3 +1,4 @@
+import CycladesReplication
 import Glibc
 
 /// The standard input as a file that any process of this user can open by path.

@@ -102,9 +102,6 @@ extension BigDecimal {
 }
 
 extension RawSpan {
-  @inline(__always) func allSatisfy(_ test: (UInt8) -> Bool) -> Bool {
-    byteOffsets.allSatisfy { test(byte($0)) }
-  }
 
   var hasDigit: Bool { !allSatisfy { !$0.isDigit } }
 

@@ -1,3 +1,5 @@
+import CycladesSupport
+
 /// What a task has seen of its input that is a fault only in view of the other tasks' findings.
 ///
 /// Findings travel among the named counters, and `JobSummary.checkFindings` judges them before the

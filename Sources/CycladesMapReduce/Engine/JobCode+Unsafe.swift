@@ -132,7 +132,7 @@
 
 /// A job's value plus one byte, so that the variable never has size zero. ThreadSanitizer treats a
 /// mutation of an empty variable as a write to the memory after it, which another thread may own.
-/// `Tests/Sanitizers/stateless.swift` reproduces this.
+/// `Tests/System/Sanitizers/stateless.swift` reproduces this.
 @usableFromInline struct JobState<Job> {
   @usableFromInline var job: Job
   @usableFromInline let end: UInt8 = 0

@@ -1,3 +1,4 @@
+internal import CycladesSupport
 internal import FoundationEssentials
 
 /// A job with typed arguments.
@@ -56,21 +57,9 @@ extension ParameterizedJob {
     return bytes[0]
   }
 
-  /// Returns the `limit` that `withFields` needs to isolate each of these zero-based fields. Throws
-  /// if an index is out of range.
-  static func limit(ofFields fields: [Int]) throws -> Int {
-    guard let last = fields.max(), fields.allSatisfy({ (0..<1 << 20).contains($0) }) else {
-      throw MapReduceError(.usage, "\(name): field numbers must be 0 to \((1 << 20) - 1)")
-    }
-    // One extra field takes the rest of the record.
-    return last + 2
-  }
-
   /// Encodes parameters as the job's arguments.
   public static func encode(_ parameters: Parameters) throws -> [String] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = .sortedKeys
-    return [String(decoding: try encoder.encode(parameters), as: UTF8.self)]
+    [try JSON.encode(parameters)]
   }
 }
 

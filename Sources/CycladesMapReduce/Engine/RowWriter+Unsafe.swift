@@ -1,18 +1,20 @@
 internal import CCycladesColumns
 internal import CCycladesRows
 internal import CycladesReplication
+internal import CycladesSupport
 
 /// Writes rows as CSV, TSV or JSON Lines.
 @safe final class RowWriter {
   let columns: [OutputColumn]
   let isJSON: Bool
-  let isParquet: Bool
+  /// Set for rows that go on to the Parquet encoder, which takes their cells by position.
+  let omitsKeys: Bool
   private let formats: UnsafeMutableBufferPointer<cyc_cell_format>
   private var scratch = unsafe cyc_bytes()
 
   init(_ output: TableOutput, columns: [OutputColumn]) {
     isJSON = output.isJSON
-    isParquet = output.isParquet
+    omitsKeys = output.isParquet
     let separator = output.format == .tsv ? UInt8.tab : .comma
     let names = ColumnNames(columns.map(\.name)).all
     self.columns = zip(names, columns).map {
@@ -24,7 +26,7 @@ internal import CycladesReplication
     for (index, name) in names.enumerated() {
       var prefix = index == 0 ? [] : [separator]
       if isJSON {
-        let key = isParquet ? nil : try? JSON.encode(name)
+        let key = omitsKeys ? nil : try? JSON.encode(name)
         prefix = Array("\(index == 0 ? "{" : ",")\(key ?? "\"\""):".utf8)
       }
       let copy = UnsafeMutablePointer<UInt8>.allocate(

@@ -1,3 +1,5 @@
+import CycladesReplication
+
 /// What a task needs to read input.
 struct InputAccess {
   var files: any FileSource = LocalFiles()

@@ -1,3 +1,7 @@
+import CycladesReplication
+import CycladesTransport
+import Glibc
+
 /// Expands input paths to files.
 ///
 /// A path is a file, a folder (all regular files below it, in byte order of their paths) or a
@@ -63,7 +67,7 @@ enum InputFiles {
       return files
     }
     let isPattern = PathPattern.hasWildcard(path)
-    let reason = Files.reason() + (isPattern ? " (the pattern matches nothing)" : "")
+    let reason = systemErrorText(errno) + (isPattern ? " (the pattern matches nothing)" : "")
     let matches = isPattern ? try expand(path) : []
     guard !matches.isEmpty else {
       throw MapReduceError(.input, "cannot read input '\(path)': \(reason)")
@@ -125,7 +129,7 @@ enum InputFiles {
   ) throws {
     // Check before listing: a job that finishes in between could leave the listing incomplete.
     try OutputLayout.checkFinished(in: folder)
-    guard let names = Files.names(in: folder) else {
+    guard let names = Files.entries(in: folder) else {
       throw Files.failed(.input, "read input folder", folder)
     }
     let first = files.count
@@ -145,7 +149,7 @@ enum InputFiles {
     }
     let log = folder + "/" + SparkStreamLog.folder
     guard names.contains(SparkStreamLog.folder),
-      let batches = try Files.ifPresent(Files.names, log, .input)
+      let batches = try Files.ifPresent(Files.entries, log, .input)
     else { return }
     let committed = try SparkStreamLog.committed(in: log, batches: batches) {
       try Files.readOutput($0, in: log)

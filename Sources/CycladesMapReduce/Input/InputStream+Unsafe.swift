@@ -1,3 +1,4 @@
+import CycladesReplication
 import Glibc
 
 /// Thrown when input has not arrived yet. No state has changed, and the caller retries later.

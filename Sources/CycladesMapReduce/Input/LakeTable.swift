@@ -1,3 +1,4 @@
+import CycladesReplication
 import Glibc
 
 /// A Delta Lake, Iceberg or Hudi table. Its folder keeps deleted and outdated rows, and only its log
@@ -34,7 +35,7 @@ struct LakeTable {
       guard try Files.ifPresent(Files.status, log, .input, ignoring: EACCES)?.isDirectory == true
       else { return false }
       guard format == .iceberg else { return true }
-      return try Files.ifPresent(Files.names, log, .input, ignoring: EACCES)?
+      return try Files.ifPresent(Files.entries, log, .input, ignoring: EACCES)?
         .contains(where: isIcebergMetadata) == true
     }
     return format.map { LakeTable(format: $0, root: root) }

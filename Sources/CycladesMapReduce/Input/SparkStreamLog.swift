@@ -1,3 +1,5 @@
+import CycladesSupport
+
 /// The log of Spark's streaming file sink. A file that it does not list is from a failed batch,
 /// whose rows are also in another file.
 enum SparkStreamLog {

@@ -1,3 +1,4 @@
+import CycladesReplication
 import Glibc
 
 extension Files {

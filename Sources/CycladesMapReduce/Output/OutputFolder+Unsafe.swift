@@ -8,7 +8,7 @@ internal import Logging
 ///   .part-00000.3.tmp the output of attempt 3; renamed when the attempt is committed
 ///   _JOB              identifies the running job that owns the folder and its parts
 ///   _BAD              the bad records, if any: file, offset, length, reason
-///   MANIFEST          names, sizes, records and digests, written after the last part; or _MANIFEST
+///   _MANIFEST         names, sizes, records and digests, written after the last part
 ///   _SUCCESS          empty, written last
 ///
 /// A job can claim a folder that is new, empty, or left by an unfinished job. Claiming a finished
@@ -39,7 +39,7 @@ final class OutputFolder: JobOutput {
       throw Files.failed(.output, "create output folder", self.path)
     }
     do throws(ReplicationError) {
-      if madeHere { try CycladesReplication.Files.syncParent(of: self.path) }
+      if madeHere { try Files.syncParent(of: self.path) }
     } catch {
       throw MapReduceError(.output, error.message)
     }
@@ -65,7 +65,7 @@ final class OutputFolder: JobOutput {
     for name in [OutputFolder.success] + names where name != OutputFolder.marker {
       unsafe unlink("\(self.path)/\(name)")
     }
-    try Files.syncFolder(self.path)
+    try Files.syncOutput(self.path)
     guard ftruncate(lock, 0) == 0, unsafe pwrite(lock, text, text.count, 0) == text.count,
       fsync(lock) == 0
     else {
@@ -208,7 +208,7 @@ final class OutputFolder: JobOutput {
     guard unsafe rename(from, to) == 0 else {
       throw Files.failed(.output, "rename", from)
     }
-    try Files.syncFolder(path)
+    try Files.syncOutput(path)
   }
 
   /// Writes the manifest and the success marker; the job is done when this returns.
@@ -223,19 +223,20 @@ final class OutputFolder: JobOutput {
       try replace(name, with: text)
     }
     unsafe unlink("\(path)/\(OutputFolder.marker)")
-    try Files.syncFolder(path)
+    try Files.syncOutput(path)
   }
 
   /// Removes everything the job wrote, and the folder if it made it.
   func discard() {
-    for name in Files.names(in: path) ?? [] where OutputLayout.isOurs(name) {
+    for name in Files.entries(in: path) ?? [] where OutputLayout.isOurs(name) {
       unsafe unlink("\(path)/\(name)")
     }
     if madeHere { unsafe rmdir(path) }
   }
 
   private func removeTemporary() {
-    for name in Files.names(in: path) ?? [] where name.hasPrefix(".") && OutputLayout.isOurs(name) {
+    for name in Files.entries(in: path) ?? [] where name.hasPrefix(".") && OutputLayout.isOurs(name)
+    {
       unsafe unlink("\(path)/\(name)")
     }
   }
@@ -244,7 +245,7 @@ final class OutputFolder: JobOutput {
   /// was just created, or its job died before writing it.
   private static func names(in path: String, isNew: Bool, overwrites: Bool) throws -> [String] {
     let names = try list(path).filter {
-      ($0 != marker || !isNew) && $0 != OutputLayout.lostAndFound
+      ($0 != marker || !isNew) && $0 != Files.lostAndFound
     }
     try OutputLayout.checkClaim(path, names, overwrites: overwrites) {
       try OutputLayout.hasSignature("\(path)/\($0)")
@@ -253,7 +254,7 @@ final class OutputFolder: JobOutput {
   }
 
   private static func list(_ path: String) throws -> [String] {
-    guard let names = Files.names(in: path) else {
+    guard let names = Files.entries(in: path) else {
       throw Files.failed(.output, "use output folder", path)
     }
     return names

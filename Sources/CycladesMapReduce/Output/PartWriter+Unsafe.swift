@@ -1,5 +1,6 @@
 internal import CCycladesColumns
 internal import CCycladesShuffle
+internal import CycladesReplication
 import Glibc
 
 /// Where the bytes of a part go.

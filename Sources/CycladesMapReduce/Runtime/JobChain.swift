@@ -1,3 +1,4 @@
+import CycladesReplication
 public import Logging
 
 extension MapReduce {
@@ -154,7 +155,7 @@ extension MapReduce {
   /// The parts of a job's output, in order.
   static func parts(of folder: String) throws -> [InputFile] {
     if S3Path(folder) != nil { return try InputFiles.find([folder]) }
-    guard let names = Files.names(in: folder) else {
+    guard let names = Files.entries(in: folder) else {
       throw Files.failed(.input, "read output folder", folder)
     }
     return try InputFiles.find(names.filter { $0.hasPrefix("part-") }.map { "\(folder)/\($0)" })

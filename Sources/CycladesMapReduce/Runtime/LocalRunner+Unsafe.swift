@@ -1,6 +1,7 @@
 internal import CCycladesShuffle
 internal import CycladesSupport
 internal import CycladesTransport
+internal import Dispatch
 import Glibc
 import Synchronization
 
@@ -24,8 +25,8 @@ import Synchronization
   private let nextPart = Atomic(0)
   private let mapsLeft: Atomic<Int>
   private let failed = Atomic(false)
-  private let mapsEnded = Latch()
-  private let threadsEnded = Latch()
+  private let mapsEnded = DispatchSemaphore(value: 0)
+  private let threadsEnded = DispatchSemaphore(value: 0)
   private let state: Mutex<State>
 
   private struct State {
@@ -89,7 +90,9 @@ import Synchronization
           throw error
         }
       }
-      while !threadsEnded.wait(milliseconds: 100) { report(progress) }
+      while threadsEnded.wait(timeout: .now() + .milliseconds(100)) == .timedOut {
+        report(progress)
+      }
       for handle in handles { pthread_join(handle, nil) }
     }
     defer { state.withLock { $0.outputs = [] } }
@@ -143,7 +146,8 @@ import Synchronization
       try mapAll(thread, memory, report)
       while mapsLeft.load(ordering: .acquiring) > 0 {
         try check()
-        mapsEnded.wait(milliseconds: 100)
+        // Each thread that wakes also wakes the next.
+        if mapsEnded.wait(timeout: .now() + .milliseconds(100)) == .success { mapsEnded.signal() }
       }
       try reduceAll(thread, memory, report)
       state.withLock { $0.spilledBytes += store.spilledBytes }
@@ -151,11 +155,11 @@ import Synchronization
       state.withLock { if $0.failure == nil { $0.failure = error } }
       // Set after recording the error, so that it precedes the errors of the threads that it stops.
       failed.store(true, ordering: .releasing)
-      mapsEnded.open()
+      mapsEnded.signal()
     }
     state.withLock {
       $0.running -= 1
-      if $0.running == 0 { threadsEnded.open() }
+      if $0.running == 0 { threadsEnded.signal() }
     }
   }
 
@@ -207,7 +211,7 @@ import Synchronization
     guard bad <= job.setup.badRecordLimit else {
       throw tooManyBadRecords(bad, limit: job.setup.badRecordLimit, nil, nil)
     }
-    if mapsLeft.subtract(unsealed, ordering: .releasing).newValue == 0 { mapsEnded.open() }
+    if mapsLeft.subtract(unsealed, ordering: .releasing).newValue == 0 { mapsEnded.signal() }
     unsealed = 0
   }
 
@@ -278,7 +282,7 @@ import Synchronization
       }, argument.toOpaque())
     guard result == 0 else {
       unsafe argument.release()
-      throw MapReduceError(.worker, "cannot start a thread: \(Files.reason(result))")
+      throw MapReduceError(.worker, "cannot start a thread: \(systemErrorText(result))")
     }
     return handle
   }

@@ -1,4 +1,5 @@
 internal import CycladesReplication
+internal import CycladesSupport
 internal import CycladesTransport
 
 /// The first message of a local worker.

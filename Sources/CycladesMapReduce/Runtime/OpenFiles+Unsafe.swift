@@ -1,4 +1,6 @@
 internal import CCycladesShuffle
+internal import CycladesReplication
+internal import CycladesTransport
 import Glibc
 
 /// Passes file descriptors for a job's input to workers on the driver's machine, which then read at
@@ -17,7 +19,7 @@ final class OpenFileServer {
     let listener = cyc_descriptor_listen(driver)
     guard listener >= 0 else {
       throw MapReduceError(
-        .input, "cannot pass file descriptors to local workers: \(Files.reason(-listener))")
+        .input, "cannot pass file descriptors to local workers: \(systemErrorText(-listener))")
     }
     self.listener = listener
     do {

@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import Logging
 import Synchronization
 

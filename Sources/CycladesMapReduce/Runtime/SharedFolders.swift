@@ -1,3 +1,5 @@
+import CycladesReplication
+
 /// The folders that a worker sees under the same paths as a job's driver, and may use directly.
 ///
 /// A path counts only if it has what the driver saw there. Otherwise the bytes go through the

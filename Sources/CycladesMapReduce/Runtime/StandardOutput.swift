@@ -1,3 +1,5 @@
+import CycladesReplication
+import CycladesTransport
 import Glibc
 
 extension MapReduce {
@@ -17,7 +19,9 @@ extension MapReduce {
           if byte == .quote { isQuoted.toggle() }
           isInHeader = isQuoted || byte != .lineFeed
         }
-        try writeAll(Array(rest), to: STDOUT_FILENO)
+        let code = writeAll(Array(rest), to: STDOUT_FILENO)
+        // As after `| head`: the reader has all that it wants.
+        guard code == 0 || code == EPIPE else { throw Files.failed(.output, "write to", "-", code) }
       }
     }
     guard let bad = try? Files.readOutput(OutputLayout.bad, in: folder) else { return nil }

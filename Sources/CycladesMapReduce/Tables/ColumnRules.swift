@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 
 /// How to read the numbers and dates in one column of one file.

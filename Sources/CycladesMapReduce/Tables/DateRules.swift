@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 
 /// How to read the dates of one column, or of one member of its nested values.

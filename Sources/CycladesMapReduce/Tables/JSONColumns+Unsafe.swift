@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 
 /// Puts the members of JSON objects into cells. An absent key is null, and `a.b` is the member `b`

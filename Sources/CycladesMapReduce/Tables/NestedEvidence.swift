@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 
 /// What the dates in nested values prove about the order of day and month, for a survey.
@@ -8,7 +9,7 @@ final class NestedEvidence {
   static let pathsMax = 256
 
   /// Where a `TableProfile` has a member, apart from the columns.
-  static func key(_ path: String) -> String { "\0" + NestedRules.folded(path) }
+  static func key(_ path: String) -> String { "\0" + ColumnNames.letters(path) }
 
   /// Takes any cell. `column` is empty for a whole line.
   func add(_ cell: RawSpan, in column: String) {

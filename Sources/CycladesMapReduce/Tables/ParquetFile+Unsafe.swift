@@ -1,4 +1,5 @@
 internal import CCycladesColumns
+internal import CycladesSupport
 
 /// Reads the row groups of a Parquet file as typed columns.
 @safe final class ParquetFile {

@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 
 /// Cuts the text of one file into rows, and checks each against the file's layout.

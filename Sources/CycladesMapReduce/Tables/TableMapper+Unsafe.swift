@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 
 /// Reads the tables of a split, and hands them to a `BatchMapper`.

@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 
 /// Some rows of a table, parsed into arrays to find out how it is written.

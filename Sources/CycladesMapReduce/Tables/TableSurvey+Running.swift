@@ -1,4 +1,5 @@
 internal import CycladesReplication
+internal import CycladesSupport
 
 /// The driver surveys the first rows of a table. All rows are surveyed by a job: each map task emits
 /// its findings under one key, and a single reduce task merges them in input order.

@@ -45,7 +45,7 @@ internal import CycladesReplication
     rows = setup.writer(
       all.map { OutputColumn(result: $0.name, $0.shape.storedType) })
     columns = rows.columns
-    fields = columns.map { rows.isParquet ? $0.type : Self.printedType($0.type) }
+    fields = columns.map { rows.omitsKeys ? $0.type : Self.printedType($0.type) }
     typed = BatchWriter(
       fields.map { .value($0) },
       columns.indices.map { ResultColumn(output: columns[$0], field: $0) })

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplication
 import CycladesState
 import CycladesTransport
@@ -73,7 +74,7 @@ final class ArchiveStretch {
     if runtime.now >= cutsAt { (mark, copy) = try await cut() }
     copy.map(start)
     guard !pending.isEmpty, try await fetch(through: mark?.counts) else { return }
-    if archiver.cutsByLogTime, copy == nil { mark?.counts = countsAtOneLogTime() }
+    if planted("cutByLogTime"), copy == nil { mark?.counts = countsAtOneLogTime() }
     try await write(mark)
     isCurrent = mark != nil && chains.first !== copying
   }

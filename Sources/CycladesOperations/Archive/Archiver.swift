@@ -15,8 +15,6 @@ package struct Archiver: Sendable {
     case warning(String)
   }
 
-  /// A planted bug.
-  package var cutsByLogTime = false
   let coordinator: BackupCoordinator
   let store: any ArchiveStore
   let retention: Duration

@@ -6,8 +6,6 @@ import Glibc
 package struct BackupCoordinator: Sendable {
   package typealias Progress = @Sendable (_ completedShards: Int, _ byteCount: Int) -> Void
 
-  /// A planted bug: a cut counts although a shard has changed after its hold expired.
-  package var skipsConfirmation = false
   let leaders: ShardLeaders
   /// A client has a node make the cut, so that its distance does not prolong the hold.
   private var link: ClientLink?
@@ -121,7 +119,7 @@ package struct BackupCoordinator: Sendable {
 
   func cut(_ attempt: CutAttempt) async throws -> [BackupQuery.Capture]? {
     guard let link else {
-      return try await attempt.run(leaders, skipsConfirmation: skipsConfirmation)
+      return try await attempt.run(leaders)
     }
     let request = try StateCodec.codable().encode(attempt)
     let reply: [UInt8]

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesState
 
 /// One attempt to capture all shards as they were at one instant.
@@ -13,7 +14,7 @@ struct CutAttempt: Codable {
   var content: BackupQuery.Content?
 
   /// `nil` if a shard has changed, or has another leader.
-  func run(_ leaders: ShardLeaders, skipsConfirmation: Bool = false) async throws -> [BackupQuery
+  func run(_ leaders: ShardLeaders) async throws -> [BackupQuery
     .Capture]?
   {
     guard leaders.shards.count > 1 else { return try await capture(leaders, lease: 0) }
@@ -21,7 +22,7 @@ struct CutAttempt: Codable {
     _ = try await leaders.askAll { _ in .probe }
     guard let captures = try await capture(leaders, lease: lease) else { return nil }
     let isConfirmed = try await leaders.askAll { .confirm(capture: captures[$0].id) } != nil
-    return isConfirmed || skipsConfirmation ? captures : nil
+    return isConfirmed || planted("unconfirmedCut") ? captures : nil
   }
 
   private func capture(_ leaders: ShardLeaders, lease: Int) async throws -> [BackupQuery.Capture]? {

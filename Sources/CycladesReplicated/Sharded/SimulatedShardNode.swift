@@ -1,6 +1,6 @@
 package import CycladesOperations
 package import CycladesPaxos
-package import CycladesReplication
+internal import CycladesReplication
 package import CycladesState
 package import CycladesTransport
 package import Logging
@@ -19,7 +19,7 @@ package final class SimulatedShardNode<State: ReplicatedState> {
   package init(
     _ id: NodeID, _ initial: State, shards: Int, founders: [NodeID], in world: World,
     directory: String, restoring restore: AppRestore? = nil, appVersion: Int = State.appVersion,
-    holdsAppVersion: Bool = false, plantedBug: HostBug? = nil, logger: Logger,
+    holdsAppVersion: Bool = false, logger: Logger,
     onFailure: @escaping (ReplicationError) -> Void
   ) throws {
     var options = ReactorConfiguration()
@@ -37,7 +37,6 @@ package final class SimulatedShardNode<State: ReplicatedState> {
     host.limits.segmentBytes = 64 << 10
     host.limits.logBytesTarget = 128 << 10
     host.isJoining = !founders.contains(id)
-    host.plantedBug = plantedBug
     let settings = ShardSettings(shards: shards, replicationFactor: 3, founders: founders)
     let resolver = NameResolver(reactor) { name, done in
       done(Result { () throws(TransportError) in try SocketAddress(parsing: name) })

@@ -15,7 +15,7 @@ extension Timing {
       heartbeat: heartbeat.nanosecondsClamped, electionTimeout: electionTimeout.nanosecondsClamped,
       rankDelay: rankDelay?.nanosecondsClamped ?? delay,
       jitter: jitter?.nanosecondsClamped ?? delay,
-      diskTimeout: diskTimeout.nanosecondsClamped, returnPatience: returnDelay.nanosecondsClamped,
+      diskTimeout: diskTimeout.nanosecondsClamped, returnDelay: returnDelay.nanosecondsClamped,
       quiescence: quiescence.nanosecondsClamped)
   }
 }

@@ -59,11 +59,6 @@ public struct HostLimits: Sendable {
   public var requestBytesPendingMax = 256 << 20
   /// The request timeout, in nanoseconds. After it the outcome is `notDone` or `unknown`.
   public var timeoutNanoseconds: UInt64 = 10_000_000_000
-  /// The request timeout: another name for ``timeoutNanoseconds``.
-  public var patienceNanoseconds: UInt64 {
-    get { timeoutNanoseconds }
-    set { timeoutNanoseconds = newValue }
-  }
   /// The size at which the log starts a new segment file, in bytes.
   public var segmentBytes = 32 << 20
   /// The log size, in bytes, above which groups are snapshotted and old segments removed.
@@ -147,7 +142,6 @@ public struct HostConfiguration: Sendable {
   package var explainMismatch: (@Sendable (NodeID, Founding) -> String?)?
   /// Replaces `foundingSource`, while a backup is restored.
   package var givenSource: FoundingSource?
-  package var plantedBug: HostBug?
   /// Tests set `legacy` for a node that speaks like release 0.5.0.
   var newestHelloFormat = HelloFormat.tagged
   /// Whether this is the host of a `Replica`, whose errors name the fields of its configuration.

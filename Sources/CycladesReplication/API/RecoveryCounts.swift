@@ -19,40 +19,39 @@
 /// | `snapshotRepaired` | the parity restored a snapshot | used, rewritten in place |
 /// | `snapshotDamaged` | a snapshot beyond repair | removed, an older one is used |
 /// | `superblockCopy` | a damaged or stale copy of the superblock | rewritten |
-public enum RecoveryCase: String, CaseIterable, Sendable {
+package enum RecoveryCase: String, CaseIterable, Sendable {
   case wholeWrite, parityRepaired, recordsRepaired, tornWrite, recordSalvaged, entryDamaged
   case entryLost, bytesLost, slotUnknown, stateLost, snapshotRepaired, snapshotDamaged
   case superblockCopy
 }
 
-/// The number of occurrences of each ``RecoveryCase``.
-@_documentation(visibility: internal)
-public struct RecoveryCounts: Sendable, Hashable {
+/// The number of occurrences of each `RecoveryCase`.
+package struct RecoveryCounts: Sendable, Hashable {
   private var counts: [RecoveryCase: UInt64] = [:]
 
   /// Creates zero counts.
-  public init() {}
+  package init() {}
 
   /// The count of one case.
-  public subscript(_ kind: RecoveryCase) -> UInt64 {
+  package subscript(_ kind: RecoveryCase) -> UInt64 {
     get { counts[kind] ?? 0 }
     set { counts[kind] = newValue }
   }
 
   /// Whether no damage was found: only intact writes.
-  public var isClean: Bool {
+  package var isClean: Bool {
     RecoveryCase.allCases.allSatisfy { $0 == .wholeWrite || self[$0] == 0 }
   }
 
   /// Adds other counts to these.
-  public mutating func add(_ other: RecoveryCounts) {
+  package mutating func add(_ other: RecoveryCounts) {
     for (kind, count) in other.counts { counts[kind, default: 0] += count }
   }
 }
 
 extension RecoveryCounts: CustomStringConvertible {
   /// The cases that occurred, with their counts, in declaration order.
-  public var description: String {
+  package var description: String {
     RecoveryCase.allCases.filter { self[$0] > 0 }.map { "\($0.rawValue) \(self[$0])" }
       .joined(separator: ", ")
   }

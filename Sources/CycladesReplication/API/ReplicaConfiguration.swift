@@ -42,7 +42,6 @@ public struct ReplicaConfiguration: Sendable {
   /// Set it for a first start only: a missing founder may have the data of an existing cluster.
   public var foundingWait: Duration?
   package var app: AppSettings?
-  var plantedBug: HostBug?
   /// The write quorum: how many replicas must have a command on disk before it is decided; `nil`
   /// for a majority. Identical on all replicas. See `Membership.acceptances`.
   public var acceptances: Int?
@@ -91,7 +90,6 @@ public struct ReplicaConfiguration: Sendable {
     host.founders = founders
     host.refitsBlankFolder = joinsAutomatically
     host.app = app
-    host.plantedBug = plantedBug
     return host
   }
 }

@@ -48,38 +48,38 @@ public struct PeerStatus: Sendable {
 }
 
 /// The current state of the log, and counters since the start.
-public struct LogStatus: Sendable {
+package struct LogStatus: Sendable {
   /// Bytes used in all segments.
-  public var byteCount: Int
+  package var byteCount: Int
   /// Segment files.
-  public var segmentCount: Int
+  package var segmentCount: Int
   /// Group commits: durable writes, each with one fsync for all groups.
-  public var writes: UInt64
+  package var writes: UInt64
   /// Records in these writes.
-  public var records: UInt64
+  package var records: UInt64
   /// Bytes in these writes.
-  public var writtenBytes: UInt64
+  package var writtenBytes: UInt64
   /// Bytes in the snapshots that a restart would begin with.
-  public var snapshotBytes: Int
+  package var snapshotBytes: Int
   /// Snapshots of this node's groups written.
-  public var snapshotsWritten: UInt64
+  package var snapshotsWritten: UInt64
   /// Snapshots of peers installed.
-  public var snapshotsInstalled: UInt64
+  package var snapshotsInstalled: UInt64
   /// Command bytes copied between the caller and the log entry: each command once, and again when
   /// requests are merged into one entry or resent.
-  public var commandBytesCopied: UInt64
+  package var commandBytesCopied: UInt64
   /// The written bytes that were copied into aligned memory for direct I/O.
-  public var joinedBytes: UInt64 = 0
+  package var joinedBytes: UInt64 = 0
   /// Refused handshakes: of another cluster, version or configuration, of a node declared lost, or
   /// with this node's ID.
-  public var peersRefused: UInt64 = 0
+  package var peersRefused: UInt64 = 0
   /// The damage found in the data folder at the start, and by the scrubber since.
-  public var recovery = RecoveryCounts()
+  package var recovery = RecoveryCounts()
   /// The divergence found by comparing state digests with peers since the start.
-  public var audits = AuditCounts()
+  package var audits = AuditCounts()
   /// Whether the disk has room only for the next snapshot and a few log segments. If so, submit
   /// only commands that shrink the state.
-  public var isDiskFull = false
+  package var isDiskFull = false
 }
 
 /// What is wrong with a disk that has space. The raw values are flags of a heartbeat.
@@ -99,19 +99,19 @@ package enum DiskFault: UInt16, Comparable, Sendable {
 /// Which commands a node's disk has room for.
 package enum DiskPressure: Comparable, Sendable {
   case normal
-  /// Those that shrink the state; see ``LogStatus/isDiskFull``.
+  /// Those that shrink the state; see `LogStatus.isDiskFull`.
   case full
   /// Only one that deletes nearly everything. The rest is for elections, without which reads would end.
   case exhausted
 }
 
 /// Counts of audits that found diverged replicas in this node's groups.
-public struct AuditCounts: Sendable, Hashable {
+package struct AuditCounts: Sendable, Hashable {
   /// Times that a local replica differed from a quorum and was rebuilt.
-  public var begunAnew: UInt64 = 0
+  package var begunAnew: UInt64 = 0
   /// Times that states differed in a group led by this node and no quorum agreed.
-  public var undecided: UInt64 = 0
+  package var undecided: UInt64 = 0
 
   /// Creates zero counts.
-  public init() {}
+  package init() {}
 }

@@ -1,4 +1,5 @@
 package import CycladesPaxos
+import CycladesPlanted
 package import CycladesTransport
 package import Logging
 
@@ -35,7 +36,7 @@ package struct FoundingInquiry: Sendable {
   package init?(
     founder host: HostConfiguration, names: [NodeID: String], explain: @escaping Explanation
   ) throws(ReplicationError) {
-    guard !host.isJoining, host.plantedBug != .foundsWithoutAsking,
+    guard !host.isJoining, !planted("foundsWithoutAsking"),
       host.groups.contains(where: { $0.members.contains(host.node) })
     else { return nil }
     try self.init(host, .configured, names)

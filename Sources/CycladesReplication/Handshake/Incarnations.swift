@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import Logging
 
 /// A peer and the data folder of its last handshake, looked up once for a whole bundle.
@@ -63,7 +64,7 @@ final class Incarnations {
     for member in membership.members where member.id != context.node && member.incarnation != 0 {
       let known = recorded[member.id]
       if known == nil
-        || context.configuration.plantedBug == .staleIncarnation && known != member.incarnation
+        || planted("staleIncarnation") && known != member.incarnation
       {
         context.storage.remember(member.id, incarnation: member.incarnation) {}
       }
@@ -91,7 +92,7 @@ final class Incarnations {
     for replica in context.host.heldReplicas where !replica.isLeaving && replica.leads {
       readdLostMember(of: replica)
     }
-    if context.configuration.plantedBug != .staleIncarnation { recordReplacedFolders() }
+    if !planted("staleIncarnation") { recordReplacedFolders() }
   }
 
   /// Records the new folder of each peer that a group has re-added with it, unless another group

@@ -1,4 +1,4 @@
-public import CycladesPaxos
+package import CycladesPaxos
 import CycladesTransport
 
 // Best-effort broadcasts ("notices") between nodes, outside every log.
@@ -8,12 +8,12 @@ extension ReplicaHost {
   ///
   /// Each peer receives a broadcast at most once, in the order of the calls. A peer that is
   /// disconnected, or whose send queue is full, misses it.
-  public func notify(_ notice: RawSpan) {
+  package func notify(_ notice: RawSpan) {
     for peer in peerDirectory.ids { notify(notice, to: peer) }
   }
 
   /// Sends bytes to the delegate of one peer, best effort, like ``notify(_:)``.
-  public func notify(_ notice: RawSpan, to peer: NodeID) {
+  package func notify(_ notice: RawSpan, to peer: NodeID) {
     if isStopping || peerDirectory.link(to: peer) == nil { return }
     var header = header(.notice, group: 0, bodyByteCount: notice.byteCount)
     send(&header, notice, to: peer)
@@ -21,7 +21,7 @@ extension ReplicaHost {
 
   /// Broadcasts state that is repeated periodically (gossip). Like ``notify(_:)``, but with
   /// backpressure: a peer that has a backlog of such messages is skipped.
-  public func remind(_ notice: RawSpan) {
+  package func remind(_ notice: RawSpan) {
     for peer in peerDirectory.ids
     where peerDirectory.link(to: peer)!.admitsGossip(of: notice.byteCount) {
       notify(notice, to: peer)

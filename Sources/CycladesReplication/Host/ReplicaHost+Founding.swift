@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 import Logging
 
@@ -52,7 +53,7 @@ extension ReplicaHost: FoundingHost {
     // The nodes of one origin have all met.
     if handshake.origin.isShared(with: peer) { return }
     var other = other
-    if configuration.plantedBug == .mixesIdentities { other.founders = FounderFolders() }
+    if planted("mixesIdentities") { other.founders = FounderFolders() }
     let isMember = handshake.incarnations.isMember(
       peer, withFolder: peerDirectory.incarnation(of: peer))
     founding.hear(other, from: peer, reactor: reactor, isMember: isMember)
@@ -92,7 +93,7 @@ extension ReplicaHost {
   /// Stops a founder that must give way. Call it for each hello: the `FoundingInquiry` misses a peer
   /// that begins to listen a moment later.
   func checkFoundingConflict() {
-    guard configuration.founders != nil, configuration.plantedBug != .foundsWithoutAsking,
+    guard configuration.founders != nil, !planted("foundsWithoutAsking"),
       isFounding
     else { return }
     // After the handshake, which records the refusal or the peer.

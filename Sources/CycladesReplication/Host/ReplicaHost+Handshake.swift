@@ -1,4 +1,4 @@
-public import CycladesPaxos
+package import CycladesPaxos
 import CycladesTransport
 import Logging
 
@@ -7,20 +7,20 @@ import Logging
 extension ReplicaHost {
   /// The cluster ID, which distinguishes this cluster from others of the same name; `nil` until its
   /// nodes have agreed on it.
-  public var origin: UInt64? { folder.identity.origin }
+  package var origin: UInt64? { folder.identity.origin }
 
   /// Whether the nodes can agree on an origin now: all are connected, and have no different one.
   ///
   /// The application runs the agreement, once this has been true long enough for all groups to have
   /// started. It proposes a command in a group that all nodes hold. The command carries the
   /// proposer's ``origin`` if it has one, and otherwise a random number above 1.
-  public func canAgreeOnOrigin(with nodes: [NodeID]) -> Bool {
+  package func canAgreeOnOrigin(with nodes: [NodeID]) -> Bool {
     handshake.origin.canAgree(with: nodes)
   }
 
   /// Stores the agreed origin permanently in the data folder. Nodes of another origin are refused
   /// from now on. Later calls do nothing.
-  public func keep(origin: UInt64) { handshake.origin.keep(origin) }
+  package func keep(origin: UInt64) { handshake.origin.keep(origin) }
 
   /// Whether a peer has lost its folder and does not have the origin yet, so that it may not lead.
   package func isForeign(_ peer: NodeID) -> Bool { peerDirectory.isForeign(peer) }

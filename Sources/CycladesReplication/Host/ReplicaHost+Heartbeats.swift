@@ -1,4 +1,5 @@
 package import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 import Logging
 
@@ -29,7 +30,7 @@ extension ReplicaHost {
       peerDirectory.clock.hear(reactor.wallClockMilliseconds, from: node, at: reactor.clock)
       founding.tick()
       sendHeartbeats()
-      if configuration.plantedBug != .keepsSilentLinks {
+      if !planted("keepsSilentLinks") {
         peerDirectory.checkLinks { stalls.isStalled($0, now: now) }
       }
       discountCongestion()
@@ -89,7 +90,7 @@ extension ReplicaHost {
     handshake.bootIDs.noteHeartbeat(from: peer, folderGeneration: heartbeat.token)
     noteSignOfLife(of: peer)
     peerDirectory.noteHeartbeat(
-      heartbeat, from: peer, now: now, ignoresDelay: configuration.plantedBug == .delayIsSkew)
+      heartbeat, from: peer, now: now)
     noteStalls(in: heartbeat, of: peer)
   }
 

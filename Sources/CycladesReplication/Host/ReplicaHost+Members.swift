@@ -87,7 +87,7 @@ extension ReplicaHost {
   /// node leads it; `nil` removes the override.
   ///
   /// As with any preferred voter, leadership moves once that node has kept up for a while.
-  public func favour(_ node: NodeID?, for group: UInt32) {
+  package func favour(_ node: NodeID?, for group: UInt32) {
     member(Int(group))?.favour(node)
   }
 

@@ -1,5 +1,5 @@
-public import CycladesPaxos
-public import CycladesTransport
+package import CycladesPaxos
+package import CycladesTransport
 import Logging
 
 // Connects to peers, and tells the groups when they come and go.
@@ -8,7 +8,7 @@ extension ReplicaHost {
   /// Sets a peer's address, and keeps a connection to it from now on.
   ///
   /// Not needed for peers that are in the configuration or that connect to this node.
-  public func setPeer(_ peer: NodeID, _ address: SocketAddress) {
+  package func setPeer(_ peer: NodeID, _ address: SocketAddress) {
     peerDirectory[addressesOf: peer].configured = address
     connect(to: peer, at: address)
   }
@@ -27,7 +27,7 @@ extension ReplicaHost {
   }
 
   /// Closes the connection to a peer and forgets its address, until it connects again.
-  public func removePeer(_ peer: NodeID) { peerDirectory.remove(peer) }
+  package func removePeer(_ peer: NodeID) { peerDirectory.remove(peer) }
 }
 
 extension ReplicaHost: PeerHost {

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 import Logging
 
@@ -136,7 +137,7 @@ extension ReplicaHost {
   /// Lets a replica catch up from a peer that may not count, but has decided more. Those decisions
   /// tell which folder the peer should have. It neither gives nor gets a vote here.
   private func catchUp(_ replica: Group, by message: Message, from peer: NodeID) {
-    guard configuration.plantedBug != .staleIncarnation else { return }
+    guard !planted("staleIncarnation") else { return }
     var message = message
     let decided: Slot
     switch message {

@@ -1,4 +1,5 @@
 package import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 import Logging
 
@@ -47,7 +48,7 @@ extension ReplicaHost {
 
   /// Excludes the time that frames spend on a slow link. Each end sees that by itself.
   func discountCongestion() {
-    guard configuration.plantedBug != .bulkIsSilence else { return }
+    guard !planted("bulkIsSilence") else { return }
     for peer in peerDirectory.ids {
       let delay = peerDirectory.sampleCongestion(
         of: peer, interval: configuration.timing.heartbeat, now: now)

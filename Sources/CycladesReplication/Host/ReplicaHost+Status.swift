@@ -74,7 +74,7 @@ extension ReplicaHost {
   package var relayedPeers: [UInt32] { peerDirectory.relayed.map(\.rawValue) }
 
   /// The current state of the log and the snapshots.
-  public var logStatus: LogStatus {
+  package var logStatus: LogStatus {
     LogStatus(
       byteCount: storage.byteCount, segmentCount: storage.segments.count,
       writes: storage.counters.writes, records: storage.counters.records,

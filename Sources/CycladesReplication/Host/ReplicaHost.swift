@@ -1,4 +1,5 @@
 package import CycladesPaxos
+import CycladesPlanted
 public import CycladesTransport
 public import Logging
 
@@ -23,7 +24,7 @@ public final class ReplicaHost {
   /// The delegate, if it accepts the replies to a whole request at once.
   private var batchDelegate: (any BatchDelegate)?
   /// Application data sent to peers in every later handshake; at most 1 KiB.
-  public var announcement: [UInt8] {
+  package var announcement: [UInt8] {
     didSet { precondition(announcement.count <= 1024, "an announcement has at most 1024 bytes") }
   }
   /// The error that made the host stop by itself, if any.
@@ -412,7 +413,7 @@ public final class ReplicaHost {
 extension ReplicaHost: TurnObserver {
   /// Ends an event loop iteration: forwards submitted commands, proposes received requests, and
   /// starts the log's group commit.
-  public func turnEnding() {
+  package func turnEnding() {
     if isStopping { return }
     let now = now
     let commitWait = storage.commitWait
@@ -503,7 +504,7 @@ extension ReplicaHost: GroupHost {
   }
 
   func isTransferOverdue(from peer: NodeID, askedAt: UInt64, quietMax: UInt64) -> Bool {
-    if configuration.plantedBug == .repeatsPulls { return now >= askedAt + quietMax }
+    if planted("repeatsPulls") { return now >= askedAt + quietMax }
     return peerDirectory.isTransferOverdue(
       from: peer, askedAt: askedAt, quietMax: quietMax, now: now)
   }

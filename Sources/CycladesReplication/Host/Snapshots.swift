@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 import Logging
 
@@ -190,7 +191,7 @@ final class Snapshots: SnapshotWriterOwner {
     }
     stored[group] = snapshot
     unconfirmedRuns[group] = nil
-    if host.configuration.plantedBug == .deletesRunsEarly { stored[group]?.runs = [] }
+    if planted("runDeletedEarly") { stored[group]?.runs = [] }
   }
 
   // MARK: Runs

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 
 /// A host's connections to its peers, their addresses, clocks and disks, the process behind each, and
@@ -255,12 +256,8 @@ final class PeerDirectory {
   }
 
   /// Records what a heartbeat says of its sender's clock, disk and next heartbeat.
-  ///
-  /// - Parameter ignoresDelay: A planted bug.
-  func noteHeartbeat(
-    _ heartbeat: WireHeader, from peer: NodeID, now: UInt64, ignoresDelay: Bool = false
-  ) {
-    if ignoresDelay {
+  func noteHeartbeat(_ heartbeat: WireHeader, from peer: NodeID, now: UInt64) {
+    if planted("delayIsSkew") {
       clock.hear(heartbeat.time, from: peer, at: host.reactor.clock)
     } else if clock.overhear(heartbeat.time, from: peer, at: host.reactor.clock) {
       links[peer]?.ping()

@@ -1,6 +1,6 @@
-public import CycladesPaxos
+package import CycladesPaxos
 package import CycladesTransport
-public import Logging
+package import Logging
 
 /// Disaster recovery: continues with one node's data after a quorum is permanently lost.
 ///
@@ -15,11 +15,11 @@ public import Logging
 ///
 /// A sole member that cannot read all of its log is stuck too. Recovering with no lost nodes
 /// truncates its history at the damage.
-public struct QuorumLoss {
+package struct QuorumLoss {
   /// The state of one group in this folder.
-  public struct GroupReport: Sendable, Hashable {
+  package struct GroupReport: Sendable, Hashable {
     /// What recovery will do, or did, with the group.
-    public enum Fate: Sendable, Hashable {
+    package enum Fate: Sendable, Hashable {
       /// This node has no replica of the group.
       case absent
       /// A quorum survives, as far as this node knows, so the group is left unchanged.
@@ -35,17 +35,17 @@ public struct QuorumLoss {
     }
 
     /// The group's number.
-    public var id: UInt32
+    package var id: UInt32
     /// Its members, as this node knows them.
-    public var membership: Membership
+    package var membership: Membership
     /// The last slot accepted here.
-    public var last: Slot
+    package var last: Slot
     /// The last slot known to be decided.
-    public var commit: Slot
+    package var commit: Slot
     /// The number of unreadable slots. All writes from the first of them on are lost.
-    public var unreadable: Int
+    package var unreadable: Int
     /// What recovery does with the group.
-    public var fate: Fate
+    package var fate: Fate
   }
 
   private let configuration: HostConfiguration
@@ -61,7 +61,7 @@ public struct QuorumLoss {
   /// One for each group of the cluster.
   private var reports: [GroupReport] = []
   /// The groups of the cluster; on a node with several reactors, those of this folder's reactor.
-  public var groups: [GroupReport] { reports.filter { configuration.share.has($0.id) } }
+  package var groups: [GroupReport] { reports.filter { configuration.share.has($0.id) } }
 
   /// Reads the folder of a stopped node. Repairs what a start would repair, and changes nothing
   /// else.
@@ -71,7 +71,7 @@ public struct QuorumLoss {
   ///   - lost: The nodes that will not come back.
   ///   - logger: Receives reports of damage.
   ///   - makeMachine: Creates the initial state of a group, as for a host.
-  public init(
+  package init(
     _ configuration: HostConfiguration, lost: Set<NodeID>, logger: Logger,
     makeMachine: (UInt32) -> any StateMachine
   ) throws(ReplicationError) {
@@ -159,17 +159,17 @@ public struct QuorumLoss {
   }
 
   /// A group's state in this folder, with all accepted and readable entries applied.
-  public struct Copy {
+  package struct Copy {
     /// The state.
-    public let machine: any StateMachine
+    package let machine: any StateMachine
     /// The ballot of the last entry; zero if the snapshot covers everything, which is then decided.
-    public let ballot: Ballot
+    package let ballot: Ballot
     /// The last applied slot.
-    public let applied: Slot
+    package let applied: Slot
   }
 
   /// This folder's state of a group; `nil` if it has none or the group belongs to another reactor.
-  public func copy(of group: UInt32) -> Copy? {
+  package func copy(of group: UInt32) -> Copy? {
     guard let index = reports.firstIndex(where: { $0.id == group }), let state = states[index],
       configuration.share.has(group), state.paxos.applied > 0
     else { return nil }
@@ -196,14 +196,14 @@ public struct QuorumLoss {
   /// Gives the groups that lost their quorum a new history, with this node as the only member.
   ///
   /// It is safe to run again after an interruption at any point.
-  public mutating func recover() throws(ReplicationError) {
+  package mutating func recover() throws(ReplicationError) {
     var all = [self]
     defer { self = all[0] }
     try Self.recover(&all)
   }
 
   /// As `recover()`, for the folders of all reactors of a node.
-  public static func recover(_ folders: inout [QuorumLoss]) throws(ReplicationError) {
+  package static func recover(_ folders: inout [QuorumLoss]) throws(ReplicationError) {
     let reports = folders.flatMap(\.reports)
     for group in reports {
       if case .hasOtherSurvivors(let others) = group.fate {

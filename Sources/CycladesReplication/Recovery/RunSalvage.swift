@@ -15,7 +15,7 @@ package struct RunSalvage {
     var index: RunIndex?
     var lostBlocks = Set<Int>()
     var nextBlock = 0
-    /// The next is the last.
+    /// Pending rows, in reverse order.
     var rows: [Row] = []
 
     var isDamaged: Bool { index == nil || !lostBlocks.isEmpty }

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 
 /// The leader's side of a member change: checks the node, proposes the change, reports progress.
@@ -96,7 +97,7 @@ final class ChangeProposer {
     let others = schedule.newest.members.filter { $0.id != node }
     if others == schedule.newest.members { return Self.notInForce }
     let response = propose(others, request, replica)
-    if host.configuration.plantedBug == .removalReturnsEarly, response.state == .underWay {
+    if planted("removalReturnsEarly"), response.state == .underWay {
       return ChangeResponse(state: .done, number: schedule.current.number)
     }
     return response
@@ -128,7 +129,7 @@ final class ChangeProposer {
     let votes =
       schedule.members(change.node).allSatisfy(\.kind.votes)
       && !host.status(of: 0).forgetful.contains(change.node)
-    if votes || change.action == .addLearner || host.configuration.plantedBug == .addReturnsEarly {
+    if votes || change.action == .addLearner || planted("addReturnsEarly") {
       return ChangeResponse(state: .done, number: schedule.current.number)
     }
     let reason = "it is a learner, which votes once it has caught up"

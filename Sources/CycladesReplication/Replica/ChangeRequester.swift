@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 
 /// The caller's side of a member change: polls the leader, across failovers, until it is complete.
@@ -117,7 +118,7 @@ final class ChangeRequester {
     if call.doneIn != nil { return call.completion(nil) }
     let what = "\(call.change.action == .remove ? "remove" : "add") node \(call.change.node)"
     guard call.isUnderWay || call.openPermits > 0,
-      host.configuration.plantedBug != .timeoutIsNotDone
+      !planted("timeoutIsNotDone")
     else {
       return call.completion(ReplicationError(.notDone, "cannot \(what): \(reason) (not done)"))
     }

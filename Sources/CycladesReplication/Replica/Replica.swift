@@ -10,7 +10,7 @@ import Synchronization
 ///
 /// Replicas continually compare digests of their replies and of `StateMachine.stateDigest`. One
 /// that differs from a quorum logs that, discards its state and fetches it from a peer;
-/// ``AuditCounts`` counts these events.
+/// `AuditCounts` counts these events.
 ///
 /// ```swift
 /// let replica = try await Replica.start(configuration, logger: logger) { Counter() }
@@ -190,7 +190,7 @@ public final class Replica: Sendable {
   public func status() async -> GroupStatus? { await withCore { $0.host.status(of: 0) } }
 
   /// The log and the snapshots of this replica; `nil` when the replica has stopped.
-  public func logStatus() async -> LogStatus? { await withCore { $0.host.logStatus } }
+  package func logStatus() async -> LogStatus? { await withCore { $0.host.logStatus } }
 
   /// Writes a snapshot of this replica's state, and returns when it is durable. A restart then
   /// restores it instead of replaying the log.

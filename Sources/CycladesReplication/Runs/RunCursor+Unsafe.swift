@@ -1,4 +1,5 @@
 internal import CCycladesRuns
+internal import CycladesPlanted
 
 /// Reads runs as one, in the order of the keys. It blocks. Unchecked: one thread at a time uses it.
 @safe package final class RunCursor: @unchecked Sendable {
@@ -54,7 +55,6 @@ internal import CCycladesRuns
   private let start: [UInt8]
   private let fold: RunFold?
   private let isComplete: Bool
-  var plantedBug: HostBug?
 
   /// - Parameter fold: `nil` passes the newest row of each key as it is.
   init(_ runs: [Run], from start: [UInt8], fold: RunFold?) throws {
@@ -86,7 +86,7 @@ internal import CCycladesRuns
     }
     let base = (0..<count).first { unsafe rows[$0].rowKind != .deltas }
     var order = Array((0..<(base ?? count)).reversed())
-    if plantedBug == .appliesDeltaTwice { order.append(order[0]) }
+    if planted("deltaAppliedTwice") { order.append(order[0]) }
     var value: [UInt8] = []
     for position in order { unsafe rows[position].withSpans { value.append(copying: $1) } }
     if let base {

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesTransport
 
 /// Merges consecutive runs into the parts of one.
@@ -6,18 +7,16 @@ struct RunMerge: DetachedSnapshot {
   let info: RunInfo
   private let inputs: [Run]
   private let fold: RunFold
-  private let plantedBug: HostBug?
   private let result = Lock<Run?>(nil)
   /// For `next`: the parts that are left.
   private var parts: ArraySlice<[UInt8]>?
 
-  init(_ inputs: [Run], fold: @escaping RunFold, plantedBug: HostBug? = nil) {
+  init(_ inputs: [Run], fold: @escaping RunFold) {
     var info = inputs.last!.info
     info.first = inputs[0].info.first
     self.info = info
     self.inputs = inputs
     self.fold = fold
-    self.plantedBug = plantedBug
   }
 
   /// Set once all parts were passed on.
@@ -25,10 +24,9 @@ struct RunMerge: DetachedSnapshot {
 
   func forEachPart(byteCountTarget: Int, _ body: ([UInt8]) throws -> Void) throws {
     let cursor = try RunCursor(inputs, from: [], fold: fold)
-    cursor.plantedBug = plantedBug
     let builder = RunBuilder(info, rowCountMax: cursor.rowCountMax)
     // An older run may have a row that a tombstone hides.
-    let dropsTombstones = info.first == 1 || plantedBug == .losesTombstones
+    let dropsTombstones = info.first == 1 || planted("lostTombstone")
     func add(_ key: RawSpan, _ kind: RowKind, _ value: RawSpan) {
       if kind == .tombstone, dropsTombstones { return }
       if case .expiring(let deadline) = kind, deadline <= info.time { return }

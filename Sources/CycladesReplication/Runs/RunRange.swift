@@ -61,7 +61,7 @@ package struct RunRange: RunSearch {
     let run: Run?
     /// Those that have yet to be read; `nil` before the index was asked.
     var blocks: Range<Int>?
-    /// The next is the last.
+    /// Pending rows, in reverse order.
     var rows: [Row] = []
   }
 

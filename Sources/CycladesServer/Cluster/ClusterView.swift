@@ -42,7 +42,7 @@ final class ClusterView {
   /// Called after the slot table has changed, with the slots that have just moved.
   var onSlotsChanged: (([SlotTable.Split]) -> Void)?
   private(set) lazy var coordinator = TransactionCoordinator(
-    self, id: reactor.random(), timeout: configuration.timeout, plantedBug: configuration.plantedBug
+    self, id: reactor.random(), timeout: configuration.timeout
   )
   private(set) lazy var upgrades = ShardUpgrades(self)
   /// The highest version that the cluster is known to have.

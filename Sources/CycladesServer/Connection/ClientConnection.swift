@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
@@ -117,7 +118,7 @@ final class ClientConnection {
     let configuration = clients.cluster.configuration
     hasStrictOrder =
       port == .plain && configuration.pipelineOrder == .connection
-      && configuration.plantedBug != .unorderedPipeline
+      && !planted("unorderedPipeline")
     // The first reply to a client that has exited causes a reset. The rest of its pipeline must run.
     reactor.outliveReset(connection, true)
   }

@@ -1,7 +1,7 @@
-public import CycladesPaxos
-public import CycladesReplication
+package import CycladesPaxos
+package import CycladesReplication
 package import CycladesStore
-public import Logging
+package import Logging
 
 extension StoreServer {
   /// Prepares recovery from quorum loss, by reading the data folder of a stopped node.
@@ -10,7 +10,7 @@ extension StoreServer {
   /// recovery and which writes it may lose.
   ///
   /// - Returns: One value for each reactor's folder. Recover all of them together.
-  public static func quorumLoss(
+  package static func quorumLoss(
     of configuration: StoreServerConfiguration, lost: Set<NodeID>, logger: Logger
   ) throws -> [QuorumLoss] {
     try quorumLoss(of: configuration, lost: lost, logger: logger) {

@@ -62,7 +62,6 @@ extension StoreServerConfiguration {
     host.versionFloor = versionFloor.rawValue
     host.oldestPeerVersion = ClusterVersion.floor.rawValue
     host.architecture = architecture
-    host.plantedBug = plantedHostBug
     // The extra megabyte is for a command's other arguments. Collection elements may have been
     // built up on the server, and must fit an entry when a shard is split.
     host.limits.commandBytesMax = max(entryValueBytes, StoreLimits.elementBytesMax) + (1 << 20)
@@ -101,7 +100,6 @@ extension StoreServerConfiguration {
     return try ReplicaHost(host, reactor: reactor, logger: logger) { group in
       let machine = makeMachine(group)
       (machine as? StoreShard)?.slowLog = slowLog
-      (machine as? StoreShard)?.plantedBug = plantedBug
       return machine
     }
   }

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
@@ -124,7 +125,7 @@ final class CommandSequencer {
     // A shard's fence prevents this, except for reads after a failover, or if this node was unaware
     // of the cluster's shards. Running the command now would break the order.
     func isOvertaken(_ item: Item) -> Bool {
-      guard let shard = item.deferredBy, cluster.configuration.plantedBug != .overtaking else {
+      guard let shard = item.deferredBy, !planted("overtaking") else {
         return false
       }
       return client.order.isOvertaken(RequestID(item.context).sequence, in: shard)

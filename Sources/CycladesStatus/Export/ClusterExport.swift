@@ -1,5 +1,6 @@
+import CycladesPlanted
 import CycladesStateMachine
-package import CycladesStore
+internal import CycladesStore
 package import CycladesTransport
 import DequeModule
 
@@ -51,7 +52,6 @@ package struct ClusterExport {
   }
 
   private let isConsistent: Bool
-  private let plantedBug: TransactionBug?
   /// The nodes to ask for the layout. They take turns after failures, because any may leave.
   private var entries: [SocketAddress]
   private var phase = Phase.idle
@@ -80,13 +80,11 @@ package struct ClusterExport {
   ///   - address: Either client port of any node.
   ///   - isConsistent: Whether all shards are copied as of one moment.
   ///   - now: The time by the driver's clock.
-  ///   - plantedBug: For the simulator.
   package init(
-    through address: SocketAddress, isConsistent: Bool, now: Instant,
-    plantedBug: TransactionBug? = nil
+    through address: SocketAddress, isConsistent: Bool, now: Instant
   ) {
     (entries, budget) = ([address], ExportBudget(now: now))
-    (self.isConsistent, self.plantedBug) = (isConsistent, plantedBug)
+    self.isConsistent = isConsistent
   }
 
   /// The number of slots, from the first, whose copies are complete.
@@ -145,7 +143,7 @@ package struct ClusterExport {
     (phase, sources, holders) = (.idle, [], [])
     entries.append(entries.removeFirst())
     if failure.cause == Self.layoutChanged { Coverage.mark(.backupMetNewLayout) }
-    let isPlanted = plantedBug == .backupFailsOnNewLayout && failure.cause == Self.layoutChanged
+    let isPlanted = planted("backupFailsOnNewLayout") && failure.cause == Self.layoutChanged
     guard !failure.isFinal, !isPlanted, budget.allowsRetry(now: now) else {
       return .fail(cause: failure.cause)
     }

@@ -3,7 +3,7 @@ extension Command {
   ///
   /// Data commands have handlers in `State/Handlers`, and the server handles the others. Codes are
   /// below 512; those from 118 to 127 are internal (`PackedCommand`).
-  public static let all: [Command] =
+  package static let all: [Command] =
     strings + bitmaps + keyspace + iteration + hashes + lists + sets + sortedSets + streams
     + hyperLogLogs + geo
     + databases + connection + administration + transactions + pubsub + scripts

@@ -4,50 +4,50 @@ internal import CycladesStateMachine
 /// family of replies and the documentation are made. ``Command/all`` lists them.
 public final class Command: Sendable {
   /// What a command does to data and when it may run; the names are Redis' own.
-  public struct Flags: OptionSet, Hashable, Sendable {
+  package struct Flags: OptionSet, Hashable, Sendable {
     /// The bits of the set.
-    public let rawValue: UInt16
+    package let rawValue: UInt16
     /// Makes a set from its bits.
-    public init(rawValue: UInt16) { self.rawValue = rawValue }
+    package init(rawValue: UInt16) { self.rawValue = rawValue }
     /// Changes data, or may.
-    public static let write = Flags(rawValue: 1 << 0)
+    package static let write = Flags(rawValue: 1 << 0)
     /// Never changes data: may be answered without an entry in the log.
-    public static let readOnly = Flags(rawValue: 1 << 1)
+    package static let readOnly = Flags(rawValue: 1 << 1)
     /// May allocate, so it is rejected when memory is full.
-    public static let denyOOM = Flags(rawValue: 1 << 2)
+    package static let denyOOM = Flags(rawValue: 1 << 2)
     /// Not allowed in scripts.
-    public static let noScript = Flags(rawValue: 1 << 3)
+    package static let noScript = Flags(rawValue: 1 << 3)
     /// Allowed while the data is loading.
-    public static let loading = Flags(rawValue: 1 << 4)
+    package static let loading = Flags(rawValue: 1 << 4)
     /// Allowed where data may be stale.
-    public static let stale = Flags(rawValue: 1 << 5)
+    package static let stale = Flags(rawValue: 1 << 5)
     /// O(1) or O(log n).
-    public static let fast = Flags(rawValue: 1 << 6)
+    package static let fast = Flags(rawValue: 1 << 6)
     /// Allowed before authentication.
-    public static let noAuth = Flags(rawValue: 1 << 7)
+    package static let noAuth = Flags(rawValue: 1 << 7)
     /// Allowed while a script blocks the server.
-    public static let allowBusy = Flags(rawValue: 1 << 8)
+    package static let allowBusy = Flags(rawValue: 1 << 8)
     /// Blocks when there is nothing to return yet.
-    public static let blocking = Flags(rawValue: 1 << 9)
+    package static let blocking = Flags(rawValue: 1 << 9)
     /// The positions of its keys depend on its arguments.
-    public static let movableKeys = Flags(rawValue: 1 << 10)
+    package static let movableKeys = Flags(rawValue: 1 << 10)
     /// Concerns publish and subscribe.
-    public static let pubsub = Flags(rawValue: 1 << 11)
+    package static let pubsub = Flags(rawValue: 1 << 11)
     /// Runs a script.
-    public static let script = Flags(rawValue: 1 << 12)
+    package static let script = Flags(rawValue: 1 << 12)
   }
 
   /// The positions of the keys among the arguments; the command's name is argument 0.
-  public struct KeySpec: Hashable, Sendable {
+  package struct KeySpec: Hashable, Sendable {
     /// The position of the first key.
-    public let first: Int
+    package let first: Int
     /// The position of the last key; -1 when keys reach to the end.
-    public let last: Int
+    package let last: Int
     /// The distance from one key to the next.
-    public let step: Int
+    package let step: Int
     /// The position of the `numkeys` argument, if the command has one. That many keys follow it, in
     /// addition to a key at `first`.
-    public let count: Int?
+    package let count: Int?
     /// The distance from one of those keys to the next.
     let countedStep: Int
     /// How each key is used, in Redis' terms, such as "RW access update": one string for all keys,
@@ -76,7 +76,7 @@ public final class Command: Sendable {
   }
 
   /// How the replies of the parts of a command become one reply.
-  public enum Join: Hashable, Sendable {
+  package enum Join: Hashable, Sendable {
     /// Integers are added up.
     case sum
     /// Array elements go back to the positions of their keys.
@@ -90,7 +90,7 @@ public final class Command: Sendable {
   }
 
   /// Where a command is executed.
-  public enum Scope: Hashable, Sendable {
+  package enum Scope: Hashable, Sendable {
     /// The server that has the connection.
     case server
     /// One shard; all keys must be in it.
@@ -104,7 +104,7 @@ public final class Command: Sendable {
   }
 
   /// The group under which Redis documents a command.
-  public enum Group: String, Sendable {
+  package enum Group: String, Sendable {
     case string, bitmap, generic, server, connection, cluster, hash, list, set, stream, hyperloglog,
       geo
     case transactions, pubsub, scripting
@@ -112,35 +112,35 @@ public final class Command: Sendable {
   }
 
   /// The number that stands for the command in the log. Never reused and never changed.
-  public let code: UInt16
+  package let code: UInt16
   /// The name, in lower case.
   public let name: String
   /// The number of arguments, including the name; negative if it is a minimum.
-  public let arity: Int
+  package let arity: Int
   /// The names of its arguments, and which are optional or repeatable.
   let arguments: [CommandSyntax.Argument]
   /// The subcommands, in lower case, of a container command.
   package let subcommands: [String]
   /// What the command does to data.
-  public let flags: Flags
+  package let flags: Flags
   /// Where its keys are; `nil` when it has none.
-  public let keys: KeySpec?
+  package let keys: KeySpec?
   /// Whether `keys` is set. Comparing that with `nil` would copy it.
   package let hasKeySpec: Bool
   /// Whether it has real keys, as opposed to sharded channels, which are only routed like keys.
   package var hasKeys: Bool { hasKeySpec && group != .pubsub }
   /// Where it is executed.
-  public let scope: Scope
+  package let scope: Scope
   /// Its group in the documentation.
-  public let group: Group
+  package let group: Group
   /// The Redis version that introduced it.
-  public let since: String
+  package let since: String
   /// The cluster version from which replicas execute it.
   package let clusterVersion: ClusterVersion
   /// What it does, in one sentence.
-  public let summary: String
+  package let summary: String
   /// The cost, where *N* is explained in the text itself.
-  public let complexity: String
+  package let complexity: String
   /// Access categories beyond those that flags and group imply.
   let categories: [String]
   /// Hints for clients, in Redis' words, beyond those that the scope implies.
@@ -236,11 +236,11 @@ public final class Command: Sendable {
   }
 
   /// Whether the command may be answered from the applied state, without an entry in the log.
-  public var isReadOnly: Bool { flags.contains(.readOnly) }
+  package var isReadOnly: Bool { flags.contains(.readOnly) }
 
   /// Whether the command, outside a transaction, always bypasses the log. It scans all keys, which
   /// only one replica should do.
-  public var avoidsLog: Bool {
+  package var avoidsLog: Bool {
     switch scope {
     case .everyShard: isReadOnly
     case .scan: true
@@ -249,7 +249,7 @@ public final class Command: Sendable {
   }
 
   /// Whether a request with that many arguments, name included, has the right number.
-  public func accepts(argumentCount: Int) -> Bool {
+  package func accepts(argumentCount: Int) -> Bool {
     guard arity < 0 else { return argumentCount == arity }
     guard argumentCount >= -arity else { return false }
     // Read the fields in place: copying the key specification would cost a retain and a release.
@@ -261,7 +261,7 @@ public final class Command: Sendable {
 
   /// The positions of the keys among a request's arguments; none for a number of arguments that the
   /// command does not accept.
-  public func keyPositions(of arguments: borrowing Arguments) -> KeyPositions {
+  package func keyPositions(of arguments: borrowing Arguments) -> KeyPositions {
     keyPositions(of: arguments, nameCount: 1)
   }
 
@@ -311,15 +311,14 @@ public final class Command: Sendable {
 }
 
 /// The positions of a request's keys, in order.
-@_documentation(visibility: internal)
-public struct KeyPositions: Sequence, IteratorProtocol {
+package struct KeyPositions: Sequence, IteratorProtocol {
   var extra: Int?
   var position = 0
   var end = 0
   var step = 1
 
   /// The next position.
-  public mutating func next() -> Int? {
+  package mutating func next() -> Int? {
     if let first = extra {
       extra = nil
       return first
@@ -337,7 +336,7 @@ extension Command {
   public static func named(_ name: RawSpan) -> Command? { CommandIndex.shared.find(name) }
 
   /// The command with a code; `nil` when there is none.
-  public static func coded(_ code: UInt16) -> Command? { CommandIndex.shared.find(code) }
+  package static func coded(_ code: UInt16) -> Command? { CommandIndex.shared.find(code) }
 
   /// The command as a replica at that version has it; `nil` if it must treat it as unknown, as older
   /// builds do.

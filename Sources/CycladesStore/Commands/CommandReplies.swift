@@ -1,10 +1,9 @@
-public import CycladesStateMachine
+package import CycladesStateMachine
 
 /// The replies of COMMAND and its subcommands, made from ``Command/all``.
-@_documentation(visibility: internal)
-public enum CommandReplies {
+package enum CommandReplies {
   /// Appends the reply to a COMMAND request; `arguments` is the request, its name first.
-  public static func append(
+  package static func append(
     _ arguments: borrowing Arguments, _ version: RESPVersion, to reply: inout Reply
   ) {
     append(arguments, version, among: Command.all, to: &reply)

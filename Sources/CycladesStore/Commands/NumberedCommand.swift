@@ -15,7 +15,7 @@ extension PackedCommand {
   ///   - command: the command to execute.
   ///   - arguments: the request, its name first. The arity must be right.
   ///   - version: the protocol version of the reply.
-  public static func once(
+  package static func once(
     numbers: [[UInt8]], _ command: Command, _ arguments: borrowing Arguments,
     _ version: RESPVersion
   ) -> [UInt8] {
@@ -25,7 +25,7 @@ extension PackedCommand {
   }
 
   /// A transaction of a session; see ``once(numbers:_:_:_:)``.
-  public static func once(
+  package static func once(
     numbers: [[UInt8]], _ transaction: TransactionBuilder, _ version: RESPVersion
   ) -> [UInt8] {
     precondition(numbers.count == 3, "session, sequence and floor")

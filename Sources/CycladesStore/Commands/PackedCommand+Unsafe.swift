@@ -3,12 +3,11 @@ internal import CycladesStateMachine
 
 /// The encoding of a command in the log: a numeric code, the protocol version of the reply, and the
 /// arguments after the name. `CSources/RESP/packed.c` has the byte layout.
-@_documentation(visibility: internal)
 public enum PackedCommand {
   /// The size of a request in packed form.
   ///
   /// `arguments` are those of the request, with the command's name first.
-  public static func byteCount(_ arguments: borrowing Arguments) -> Int {
+  package static func byteCount(_ arguments: borrowing Arguments) -> Int {
     let list = arguments.list
     guard list.count > 0 else { return CYC_PACKED_HEADER }
     return unsafe cyc_packed_size(list.storage.baseAddress! + 1, UInt32(list.count - 1))
@@ -63,7 +62,7 @@ public enum PackedCommand {
   ///   - positions: the positions of keys in `arguments`. Each key is taken with the arguments up
   ///     to the next key (its value, for MSET).
   ///   - version: the protocol version of the reply.
-  public static func part(
+  package static func part(
     _ command: Command, _ arguments: borrowing Arguments, positions: [Int], _ version: RESPVersion
   ) -> [UInt8] {
     if let options = command.optionsOfParts(arguments) {
@@ -110,7 +109,7 @@ public enum PackedCommand {
   }
 
   /// A command without arguments in packed form, such as DBSIZE for one shard.
-  public static func bare(_ command: Command, _ version: RESPVersion) -> [UInt8] {
+  package static func bare(_ command: Command, _ version: RESPVersion) -> [UInt8] {
     var out = [UInt8](repeating: 0, count: CYC_PACKED_HEADER)
     unsafe cyc_packed_encode(header(command, 0, version), nil, nil, &out)
     return out
@@ -279,7 +278,7 @@ extension PackedCommand {
 
   /// The write that raises a shard to a cluster version; idempotent. Submit it only when every
   /// replica supports that version. A `StoreServer` does so by itself.
-  public static func upgrade(to version: ClusterVersion) -> [UInt8] {
+  package static func upgrade(to version: ClusterVersion) -> [UInt8] {
     pack(code: upgradeCode, [Array(String(version.rawValue).utf8)], .v2)
   }
 

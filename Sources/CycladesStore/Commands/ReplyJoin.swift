@@ -1,11 +1,10 @@
 internal import CycladesPaxos
-public import CycladesStateMachine
+package import CycladesStateMachine
 
 /// Merges the replies to the parts of a multi-shard command, as if one shard had executed it.
 ///
 /// Parts may be added in any order. If a part failed, the first error added is the reply.
-@_documentation(visibility: internal)
-public struct ReplyJoin {
+package struct ReplyJoin {
   private let join: Command.Join
   private let version: RESPVersion
   private var random: SplitMix
@@ -21,7 +20,7 @@ public struct ReplyJoin {
   ///   - join: how the replies are merged.
   ///   - version: the protocol version of the reply.
   ///   - keyCount: the number of keys in the whole command; only ``Command/Join/gather`` needs it.
-  public init(_ join: Command.Join, _ version: RESPVersion, keyCount: Int = 0) {
+  package init(_ join: Command.Join, _ version: RESPVersion, keyCount: Int = 0) {
     self.init(join, version, keyCount: keyCount, seed: .random(in: 0 ... .max))
   }
 
@@ -42,7 +41,7 @@ public struct ReplyJoin {
   ///   - reply: the part's reply, in RESP.
   ///   - keys: the ordinals of the part's keys within the whole command, from 0, in the part's
   ///     order.
-  public mutating func add(_ reply: RawSpan, keys: [Int] = []) {
+  package mutating func add(_ reply: RawSpan, keys: [Int] = []) {
     guard reply.byteCount > 0, reply.byte(0) != UInt8(ascii: "-") else {
       if error == nil { error = reply.array }
       return
@@ -78,7 +77,7 @@ public struct ReplyJoin {
   }
 
   /// Appends the whole reply.
-  public func finish(into reply: inout Reply) {
+  package func finish(into reply: inout Reply) {
     if let error {
       if error.isEmpty { return reply.appendError("ERR a shard gave no reply") }
       return reply.append(contentsOf: error)

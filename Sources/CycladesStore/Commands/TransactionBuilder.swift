@@ -9,28 +9,27 @@
 /// The reply is an array of the commands' replies, a null array if a watched key has changed, or an
 /// error if nothing was executed. As in Redis, a command that fails midway, for example on a key of
 /// the wrong type, leaves its error in the array, and the others still run.
-@_documentation(visibility: internal)
-public struct TransactionBuilder {
+package struct TransactionBuilder {
   private var watched: [[UInt8]] = []
   private var commands: [[UInt8]] = []
 
   /// Begins a transaction without commands.
-  public init() {}
+  package init() {}
 
   /// The number of commands.
-  public var count: Int { commands.count }
+  package var count: Int { commands.count }
 
   /// The bytes of the packed commands so far.
-  public private(set) var byteCount = 0
+  package private(set) var byteCount = 0
 
   /// Makes the transaction depend on a key: it is executed only if the key's version is still the
   /// one that `PackedCommand.watch(_:)` was answered with.
-  public mutating func watch(_ key: [UInt8], version: Int64) {
+  package mutating func watch(_ key: [UInt8], version: Int64) {
     watched += [key, Array(String(version).utf8)]
   }
 
   /// Adds a data command. `arguments` is the request, its name first; the arity must be right.
-  public mutating func append(
+  package mutating func append(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion, database: Int = 0
   ) {
     precondition(command.isTransactional, "\(command.name) is not a data command")
@@ -51,7 +50,7 @@ public struct TransactionBuilder {
   }
 
   /// The transaction as a packed command, to be submitted as a write.
-  public func finish(_ version: RESPVersion) -> [UInt8] {
+  package func finish(_ version: RESPVersion) -> [UInt8] {
     let count = Array(String(watched.count / 2).utf8)
     return PackedCommand.pack(
       code: PackedCommand.transactionCode, [count] + watched + commands, version)
@@ -88,7 +87,7 @@ extension PackedCommand {
   public static func ends(of keys: [[UInt8]]) -> [UInt8] { pack(code: lastIDsCode, keys, .v2) }
 
   /// Packs a command from separate arguments, without its name.
-  public static func pack(
+  package static func pack(
     _ command: Command, _ words: [[UInt8]], _ version: RESPVersion
   ) -> [UInt8] {
     pack(code: command.code, words, version)
@@ -106,11 +105,11 @@ extension PackedCommand {
 
 extension Command {
   /// Whether a transaction may hold the command, if all that it concerns is in one shard.
-  public var isTransactional: Bool { scope != .server }
+  package var isTransactional: Bool { scope != .server }
 
   /// Whether the command blocks when there is nothing to return. A shard replies with a null at
   /// once; the server does the waiting.
-  public var isBlocking: Bool { flags.contains(.blocking) }
+  package var isBlocking: Bool { flags.contains(.blocking) }
 
   /// The position of the BLOCK option of XREAD or XREADGROUP.
   package func blockPosition(_ arguments: borrowing Arguments) -> Int? {

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// A read that must see keys of several shards at once, such as SINTER, without logging their values.
@@ -61,7 +62,7 @@ final class CombinedRead {
   }
 
   private func validate(_ plan: TransactionPlan, _ loans: [ShareRead.Answer], reply: [UInt8]) {
-    if coordinator.plantedBug == .unvalidatedLoans { return done(.executed(reply)) }
+    if planted("unvalidatedLoans") { return done(.executed(reply)) }
     let reads = zip(plan.parts.dropFirst(), loans).map { part, loan in
       let probe = Share(commands: Loan.probe(of: part.share.loans))
       return (part.shard, ShareRead(share: probe, unchangedSince: loan.slot, onlyValidates: true))

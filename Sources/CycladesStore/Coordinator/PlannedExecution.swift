@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 internal import CycladesTransport
 
@@ -108,7 +109,7 @@ final class PlannedExecution {
     guard program.form == .pipeline, !attempt.lastSlots.isEmpty
     else { return retry(after: .conflict) }
     coordinator.counters.conflicts += 1
-    if coordinator.plantedBug == .repeatsWithoutLocks { attempt.release() }
+    if planted("repeatsWithoutLocks") { attempt.release() }
     let locked = Set(parts.map { plan.parts[$0].shard })
     coordinator.scheduler.wait(transaction, attempt, in: locked, of: plan.parts.count) {
       [self] shards in

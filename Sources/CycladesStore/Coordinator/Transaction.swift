@@ -75,7 +75,7 @@ final class Transaction {
   func makePlan() -> TransactionPlan? {
     coordinator.host.map {
       TransactionPlan(
-        program, $0.table, hints, coordinator.list, plantedBug: coordinator.plantedBug)
+        program, $0.table, hints, coordinator.list)
     }
   }
 

@@ -89,7 +89,6 @@ package final class TransactionCoordinator {
   /// `nil` once the node has stopped.
   private(set) var host: (any TransactionHost)?
   let timeout: Duration
-  let plantedBug: TransactionBug?
   let list = ArgumentList()
   let scheduler = TransactionScheduler()
   let predictions = Predictions()
@@ -120,9 +119,9 @@ package final class TransactionCoordinator {
 
   /// - Parameter id: random, so that no other coordinator ever has it.
   package init(
-    _ host: any TransactionHost, id: UInt64, timeout: Duration, plantedBug: TransactionBug? = nil
+    _ host: any TransactionHost, id: UInt64, timeout: Duration
   ) {
-    (self.host, self.timeout, self.plantedBug) = (host, timeout, plantedBug)
+    (self.host, self.timeout) = (host, timeout)
     lastID = TransactionID(coordinator: id)
   }
 

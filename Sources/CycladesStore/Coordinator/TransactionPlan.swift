@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Divides a transaction among the shards of its keys.
@@ -43,7 +44,6 @@ struct TransactionPlan {
 
   private let table: SlotTable
   private let template: Share
-  private let plantedBug: TransactionBug?
   /// By shard, its index in `parts`; -1 if it has none.
   private var indices: [Int] = []
   /// The expected size of a share.
@@ -59,11 +59,9 @@ struct TransactionPlan {
   func isLent(_ key: RawSpan) -> Bool { lent.contains(key.array) }
 
   init(
-    _ program: TransactionProgram, _ table: SlotTable, _ hints: Hints, _ list: ArgumentList,
-    plantedBug: TransactionBug? = nil
+    _ program: TransactionProgram, _ table: SlotTable, _ hints: Hints, _ list: ArgumentList
   ) {
     self.table = table
-    self.plantedBug = plantedBug
     template = Share(form: program.form, isRESP3: program.isRESP3)
     if let reassignment = program.reassignment {
       planHandover(reassignment)
@@ -159,7 +157,7 @@ struct TransactionPlan {
         var (shard, isMoved) = (table.shards[0], false)
         if let position = positions.next() {
           isMoved = hasLoans && isLent(arguments[position])
-          if plantedBug == .missesLentKey, command.isPipelinable { isMoved = false }
+          if planted("missesLentKey"), command.isPipelinable { isMoved = false }
           shard = isMoved ? home : table.shard(of: arguments[position])
         }
         if header.code != StoreShard.setCode || arguments.count != 2 { isOrdered = false }

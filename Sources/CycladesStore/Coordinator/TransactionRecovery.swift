@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Finishes the transactions whose coordinator is gone. Each shard's leader does it for that shard.
@@ -48,7 +49,7 @@ package final class TransactionRecovery {
           + UInt32(decision.writeBacks.reduce(0) { $0 + $1.commands.count } / 25_000))
       {
         var verdict = state.verdict(on: id)!
-        if coordinator.plantedBug == .recoversOutOfOrder { verdict.predecessors = [] }
+        if planted("recoversOutOfOrder") { verdict.predecessors = [] }
         coordinator.commit(id, verdict, home: number)
       }
       for id in workspaces.keys.sorted()
@@ -61,7 +62,7 @@ package final class TransactionRecovery {
   private func resolve(_ prepared: PreparedTransaction, of shard: Int) {
     let id = prepared.attempt.id
     let release = Release(id: id, ticket: prepared.attempt.ticket)
-    if coordinator.plantedBug == .unlockOnTimeout { return coordinator.send(release, to: shard) }
+    if planted("unlockOnTimeout") { return coordinator.send(release, to: shard) }
     let step = Resolve(id: id)
     coordinator.send(step, to: Int(prepared.home)) { [coordinator] result in
       guard result.error ?? .aborted == .aborted else { return }
@@ -69,7 +70,7 @@ package final class TransactionRecovery {
       guard var commit = try? result.get().commit(of: id, in: UInt32(shard)) else {
         return coordinator.send(release, to: shard)
       }
-      if coordinator.plantedBug == .recoversOutOfOrder { commit.predecessors = [] }
+      if planted("recoversOutOfOrder") { commit.predecessors = [] }
       coordinator.commit(commit)
     }
   }

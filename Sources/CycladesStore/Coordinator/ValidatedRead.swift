@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 internal import CycladesTransport
 
@@ -68,9 +69,9 @@ final class ValidatedRead {
       let reply = TransactionResult.executed(
         plan.layout.reply(program.form, results.map(\.replies), seed: coordinator.nextID().digest))
       let isValid = results.allSatisfy {
-        !$0.marks.isEmpty && (!$0.marks.contains(1) || coordinator.plantedBug == .ignoresMarks)
+        !$0.marks.isEmpty && (!$0.marks.contains(1) || planted("ignoresMarks"))
       }
-      if isValid || coordinator.plantedBug == .unvalidatedRead { return done(reply, []) }
+      if isValid || planted("unvalidatedRead") { return done(reply, []) }
       if isWhole { return validateKeyspace(plan, results, reply) }
       let checks = zip(plan.parts, results).map {
         ShareRead(share: $0.share, unchangedSince: $1.slot, onlyValidates: true)

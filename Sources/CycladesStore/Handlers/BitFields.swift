@@ -227,7 +227,7 @@ extension Command {
   /// - Parameters:
   ///   - arguments: the request.
   ///   - first: the position of the first argument after the name.
-  public func claimedByteCount(of arguments: borrowing Arguments, from first: Int = 1) -> Int {
+  package func claimedByteCount(of arguments: borrowing Arguments, from first: Int = 1) -> Int {
     if growth == .fields { return BitField.claimedByteCount(of: arguments, key: first) }
     guard case .offset(let offsetsPerByte) = growth, arguments.count > first + 1,
       let offset = arguments.integer(first + 1), offset > 0

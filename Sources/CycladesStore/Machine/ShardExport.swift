@@ -8,7 +8,7 @@ extension StoreShard: ExportingMachine {
   ///
   /// The replication layer has priority: when it takes a snapshot, the copy is aborted and
   /// `ShardCopy.isWhole` stays false. Returns `nil` while another snapshot is being read.
-  public func copy() -> ShardCopy? {
+  package func copy() -> ShardCopy? {
     guard current?.isOver ?? true else { return nil }
     let snapshot = ShardSnapshot(self)
     snapshot.isExport = true
@@ -31,7 +31,7 @@ extension StoreShard: ExportingMachine {
   /// `argumentsMax` arguments after the key, and holds about 1 MiB or a single element, so any
   /// store that accepted the element accepts the command. Keys and hash fields that have expired by
   /// log time are skipped. The shard must not be used meanwhile.
-  public func forEachKey(
+  package func forEachKey(
     argumentsMax: Int = 1024, _ visit: (_ commands: [[[UInt8]]]) throws -> Void
   ) rethrows {
     var failure: (any Error)?
@@ -84,21 +84,20 @@ extension Shard {
 }
 
 /// A point-in-time copy of a shard, which is read part by part.
-@_documentation(visibility: internal)
-public final class ShardCopy {
+package final class ShardCopy {
   private let snapshot: ShardSnapshot
 
   init(_ snapshot: ShardSnapshot) { self.snapshot = snapshot }
 
   /// The number of keys in the copy.
-  public var keyCount: Int { Int(snapshot.head.count) }
+  package var keyCount: Int { Int(snapshot.head.count) }
 
   /// Appends the next part, of about `byteCountTarget` bytes. Returns false if the copy is complete
   /// or was aborted.
-  public func next(into part: inout Reply, byteCountTarget: Int) -> Bool {
+  package func next(into part: inout Reply, byteCountTarget: Int) -> Bool {
     snapshot.next(into: &part, byteCountTarget: byteCountTarget)
   }
 
   /// Whether the copy was read completely.
-  public var isWhole: Bool { snapshot.isOver && !snapshot.wasAborted }
+  package var isWhole: Bool { snapshot.isOver && !snapshot.wasAborted }
 }

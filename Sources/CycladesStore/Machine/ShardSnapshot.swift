@@ -1,3 +1,4 @@
+import CycladesPlanted
 public import CycladesStateMachine
 
 extension StoreShard {
@@ -77,13 +78,12 @@ final class ShardSnapshot: SnapshotSource {
     if owner.openTransactionCount > 0 { Coverage.mark(.snapshotWithOpenTransaction) }
     scripts = owner.shard.scripts
     let open = owner.participant.snapshot()
-    if !open.isEmpty, owner.plantedBug != .snapshotOmitsLocks {
+    if !open.isEmpty, !planted("snapshotOmitsLocks") {
       var encoded = Reply()
       open.encode(to: &encoded)
       transactions = encoded.bytes[...]
     }
-    workspaces = owner.participant.workspaces.snapshot(
-      omitsValues: owner.plantedBug == .snapshotOmitsStaged)
+    workspaces = owner.participant.workspaces.snapshot()
     seed = owner.shard.table.randomSeed
     clusterVersion = owner.clusterVersion
     head = owner.shard.table.beginSnapshot()

@@ -183,19 +183,19 @@ extension Reply {
 extension StoreShard {
   /// Registers that a client of this node is blocked on a key. Local to this replica, and not part
   /// of the replicated state.
-  public func await(_ key: [UInt8]) {
+  package func await(_ key: [UInt8]) {
     shard.observers.awaited.insert(key)
     shard.updateEventRecording()
   }
 
   /// Undoes ``await(_:)``.
-  public func forget(_ key: [UInt8]) {
+  package func forget(_ key: [UInt8]) {
     shard.observers.awaited.remove(key)
     shard.updateEventRecording()
   }
 
   /// The awaited keys that have changed since the last call, in order.
-  public func takeReady() -> [[UInt8]] { shard.observers.awaited.take() }
+  package func takeReady() -> [[UInt8]] { shard.observers.awaited.take() }
 
   /// The elements of a key, on this replica, for the blocking commands of a group; `nil` if the stream
   /// or the consumer group is gone.

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 // The entry of every command, and its return to the sender when it cannot run now.
@@ -38,7 +39,7 @@ extension StoreShard {
     _ reply: inout Reply
   ) {
     shard.resetScope()
-    if let tag, plantedBug != .overtaking {
+    if let tag, !planted("overtaking") {
       participant.fence(tag, at: context.time, mayWrite: mayWrite)
     }
     DeferredCommand.append(withSource(command), of: context.group, to: &reply)

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 public import CycladesStateMachine
 internal import CycladesTransport
 
@@ -37,10 +38,6 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   var download: ShardDownload?
   var replay: LogReplay?
   let participant = TransactionParticipant()
-  package var plantedBug: TransactionBug? {
-    get { shard.plantedBug }
-    set { shard.plantedBug = newValue }
-  }
 
   /// Makes an empty shard.
   ///
@@ -116,7 +113,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   /// The memory that this replica has actually allocated, including spare capacity and old values
   /// that a snapshot retains.
-  public var allocatedBytes: Int { Int(shard.table.allocatedBytes) }
+  package var allocatedBytes: Int { Int(shard.table.allocatedBytes) }
 
   /// A digest of all keys, values and expiry times. It is equal on replicas that applied the same
   /// entries, and on any shard with the same seed that reached the same state another way.
@@ -145,7 +142,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     if let recent = shard.recentWrites { recent.slot += 1 }
     participant.expire(at: time, from: shard.table.sums.time)
     // A commit needs its keys as they were at prepare, so expired keys are hidden but not removed.
-    if participant.holdsExpiredKey(at: max(time, logTime)), plantedBug != .expiryUnderLock {
+    if participant.holdsExpiredKey(at: max(time, logTime)), !planted("expiryUnderLock") {
       Coverage.mark(.keyExpiredUnderLock)
       return shard.table.takeOver(at: max(time, logTime))
     }

@@ -1,5 +1,5 @@
-public import CycladesStateMachine
-public import CycladesRing
+package import CycladesStateMachine
+package import CycladesRing
 
 /// The cluster's membership and desired placement: the state machine of one small group, beside
 /// those of the shards, that every node replicates or follows.
@@ -38,22 +38,22 @@ public import CycladesRing
 /// From cluster version 3 it holds the users that ACL commands have changed.
 ///
 ///     users name old new ...   replaces definitions, if they are still the old ones
-public struct ClusterMap: StateMachine, Sendable, Equatable {
+package struct ClusterMap: StateMachine, Sendable, Equatable {
   /// A node of the cluster.
-  public struct Node: Sendable, Equatable {
+  package struct Node: Sendable, Equatable {
     /// The node's ID.
-    public var id: UInt32
+    package var id: UInt32
     /// Its peer address; empty until the node has announced it.
-    public var address = ""
+    package var address = ""
     /// Its share of the shards, in hundredths of the usual.
-    public var weight: UInt32 = 100
+    package var weight: UInt32 = 100
     /// Whether it is being drained, and should hold no shards.
-    public var isDraining = false
+    package var isDraining = false
     /// Whether it was unreachable for so long that its shards should be re-replicated elsewhere.
-    public var isAway = false
+    package var isAway = false
     /// Its failure zone. The replicas of a shard are spread over zones. Empty means a zone of its
     /// own.
-    public var zone = ""
+    package var zone = ""
 
     /// Whether shards may be planned on it.
     var isEligible: Bool { !isDraining && !isAway && weight > 0 }
@@ -61,20 +61,20 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
 
   /// The eligible nodes that must remain for an unreachable one to be replaced. With fewer, its
   /// shards would lose replicas.
-  public static let eligibleMin = 3
+  package static let eligibleMin = 3
 
   /// The nodes, sorted by ID.
-  public private(set) var nodes: [Node]
+  package private(set) var nodes: [Node]
   /// The ring of the nodes that may hold shards; `nil` if none may. It is derived from the nodes,
   /// so snapshots omit it.
-  public private(set) var ring: Ring?
+  package private(set) var ring: Ring?
   /// Where the shards should be. While no node may hold any, they stay where they are.
-  public internal(set) var plan: ShardMap
+  package internal(set) var plan: ShardMap
   /// The plan for the original shards alone. `plan` is derived from it, so snapshots store only
   /// this.
   private var founding: ShardMap
   /// The splits that are done or in progress.
-  public internal(set) var splits: [SlotTable.Split] = []
+  package internal(set) var splits: [SlotTable.Split] = []
   /// Which shard owns which slots.
   package internal(set) var table: SlotTable
   /// `nil` unless shards are, or have been, automatic.
@@ -87,26 +87,26 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   package private(set) var users = StoredUsers()
   /// The cluster ID: a random number that distinguishes clusters of the same name. It is `nil`
   /// until the nodes have agreed on one.
-  public private(set) var origin: UInt64?
+  package private(set) var origin: UInt64?
   /// The cluster version: the highest that all nodes supported at one time. It never falls.
-  public private(set) var version = ClusterVersion.v1
+  package private(set) var version = ClusterVersion.v1
   /// How many changes led to this map.
-  public private(set) var epoch: UInt64 = 0
+  package private(set) var epoch: UInt64 = 0
 
   /// The most nodes a cluster may have; 32 below cluster version 5.
-  public static let nodesMax = 1000
+  package static let nodesMax = 1000
   /// Up to this many nodes, all are members of the map's group. Beyond it only the voters are.
   package static let membersMax = 32
   package static let votersMax = 5
   /// The replication factor of a shard, given enough nodes.
-  public static let replicas = 3
+  package static let replicas = 3
 
   /// The map of a new cluster.
   ///
   /// - Parameters:
   ///   - founders: the IDs of the initial nodes, the same on all of them.
   ///   - shardCount: the number of shards, from 1 to 16384.
-  public init(founders: [UInt32], shardCount: Int) {
+  package init(founders: [UInt32], shardCount: Int) {
     nodes = Set(founders).sorted().map { Node(id: $0) }
     founding = ShardMap(members: Array(repeating: [], count: shardCount))
     plan = founding
@@ -115,7 +115,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   }
 
   /// The node with an ID.
-  public func node(_ id: UInt32) -> Node? { nodes.first { $0.id == id } }
+  package func node(_ id: UInt32) -> Node? { nodes.first { $0.id == id } }
 
   /// The digest of ``ring``, in hexadecimal digits.
   package var ringDigest: String? { ring.map { String($0.digest, radix: 16) } }
@@ -165,13 +165,13 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   }
 
   /// Whether a node could be removed without any shard losing a replica.
-  public func canSpare(_ id: UInt32) -> Bool {
+  package func canSpare(_ id: UInt32) -> Bool {
     nodes.count { $0.isEligible && $0.id != id } >= Self.eligibleMin
   }
 
   /// The voting members of the map's group: the first few nodes that are neither draining nor away.
   /// From cluster version 5 they are taken from the zones in turn, once all have announced theirs.
-  public func voters(atMost count: Int = 5) -> [UInt32] {
+  package func voters(atMost count: Int = 5) -> [UInt32] {
     let staying = nodes.filter { !$0.isDraining && !$0.isAway }
     let candidates = staying.isEmpty ? nodes : staying
     guard version.has(.largeClusters), candidates.count > count,
@@ -196,7 +196,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   // MARK: The state machine
 
   /// Applies a command; appends `+OK` or an error as RESP.
-  public mutating func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+  package mutating func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
     let (line, libraries) = Self.parts(of: command)
     let words = line.split(separator: " ")
     do {
@@ -383,7 +383,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
 
   /// Replies with the epoch. A node reads its own copy of the map, and can wait until that has
   /// reached this epoch. A query that is an earlier epoch, in decimal, gets a snapshot as a bulk string.
-  public func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+  package func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
     if let known = query.unsigned, known < epoch { return reply.appendBulk(encoded) }
     reply.appendInteger(Int64(epoch))
   }
@@ -392,7 +392,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
 
   /// The map as lines of text, in one part: the nodes, then the members of each shard. Function
   /// libraries, if any, follow after a zero byte.
-  public func snapshot() -> any SnapshotSource { WholeSnapshot(encoded) }
+  package func snapshot() -> any SnapshotSource { WholeSnapshot(encoded) }
 
   /// The one part of a snapshot.
   package var encoded: [UInt8] {
@@ -421,7 +421,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// Restores the map from a snapshot.
   ///
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
-  public mutating func restore(_ part: RawSpan) throws {
+  package mutating func restore(_ part: RawSpan) throws {
     let (text, dump) = Self.parts(of: part)
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
     func popNumber(_ prefix: String) -> UInt32? {

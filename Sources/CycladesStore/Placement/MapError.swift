@@ -33,19 +33,3 @@ enum MapError {
     }
   }
 }
-
-extension MapError {
-  var version1Message: String {
-    switch self {
-    case .badOrigin: "a cluster has one origin, a number above 1"
-    case .missingNodeID: "a change of the nodes names one by its number"
-    case .badWeight: "a weight is from 0 to 100"
-    case .tooFewNodes(let id): "too few nodes are left for what node \(id) holds"
-    case .badReplacement(let id): "there is no other node \(id)"
-    case .notDrained(let id): "drain node \(id) first, so that others hold what it has"
-    case .badArguments(let change): "'\(change)' takes other numbers"
-    case .badSplit(let split):
-      "shard \(split.source) cannot give slots from \(split.slot) on to \(split.target)"
-    }
-  }
-}

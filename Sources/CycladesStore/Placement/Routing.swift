@@ -1,14 +1,13 @@
 /// Where a data command goes.
-@_documentation(visibility: internal)
-public enum Route: Hashable, Sendable {
+package enum Route: Hashable, Sendable {
   /// The keys of a command that belong to one shard.
-  public struct Part: Hashable, Sendable {
+  package struct Part: Hashable, Sendable {
     /// The shard.
-    public let shard: Int
+    package let shard: Int
     /// The positions of the keys, for `PackedCommand.part(_:_:positions:_:)`.
-    public internal(set) var positions: [Int]
+    package internal(set) var positions: [Int]
     /// The ordinals of the keys within the command, from 0, for `ReplyJoin.add(_:keys:)`.
-    public internal(set) var keys: [Int]
+    package internal(set) var keys: [Int]
   }
 
   /// The whole command to one shard.
@@ -39,7 +38,7 @@ extension SlotTable {
   ///   - isVisited: whether a SCAN should enter a shard. It always finishes the shard that it is
   ///     in.
   /// - Complexity: O(*k*) for *k* keys; allocates only for a command that is split.
-  public func route(
+  package func route(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion,
     scanning isVisited: (Int) -> Bool = { _ in true }
   ) -> Route {
@@ -97,7 +96,7 @@ extension SlotTable {
 
   /// The slot that all keys of a command share, as Redis Cluster requires; `nil` if they differ. An
   /// invalid request without keys counts as slot 0, so that a shard reports the error.
-  public static func commonSlot(
+  package static func commonSlot(
     _ command: Command, _ arguments: borrowing Arguments
   ) -> KeySlot? {
     var common: KeySlot?
@@ -146,7 +145,7 @@ extension SlotTable {
 
 extension Command {
   /// The slot of the first key of a request; 0 when it has none.
-  public func slot(of arguments: borrowing Arguments) -> KeySlot {
+  package func slot(of arguments: borrowing Arguments) -> KeySlot {
     var positions = keyPositions(of: arguments)
     return positions.next().map { KeySlot(arguments[$0]) } ?? KeySlot(clamping: 0)
   }

@@ -1,13 +1,13 @@
-public import CycladesRing
+package import CycladesRing
 
 /// Maps shards to the nodes that hold them; `SlotTable` maps keys to shards.
 ///
 /// A shard's position on the ring is that of its first slot. From there `ReplicaPlan` chooses its
 /// nodes and `LeaderPlan` its leader. It is a pure function: the same ring, number of shards and
 /// earlier map give the same map on every node.
-public struct ShardMap: Sendable, Equatable {
+package struct ShardMap: Sendable, Equatable {
   /// The number of shards that the cluster began with.
-  public let shardCount: Int
+  package let shardCount: Int
   /// The nodes of each original shard, and of each later one that has slots.
   var members: [Int: [String]]
 
@@ -20,7 +20,7 @@ public struct ShardMap: Sendable, Equatable {
   ///   - earlier: the current placement, of which as much as possible is kept.
   ///   - splits: the splits so far, whose targets are placed too.
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
-  public init(
+  package init(
     shardCount: Int, replicas: Int, ring: Ring, after earlier: ShardMap? = nil,
     splits: [SlotTable.Split] = []
   ) throws(StoreError) {
@@ -90,7 +90,7 @@ public struct ShardMap: Sendable, Equatable {
   /// Makes the map of nodes given by id, weight and zone.
   ///
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
-  public init(
+  package init(
     shardCount: Int, replicas: Int, nodes: [Member], after earlier: ShardMap? = nil,
     splits: [SlotTable.Split] = []
   ) throws(StoreError) {
@@ -114,7 +114,7 @@ public struct ShardMap: Sendable, Equatable {
   ///
   /// With *G* original shards, spare shard *s* is on the nodes of shard `s mod G`, led by the
   /// second of them, so that the data is local when that shard is split.
-  public func members(of shard: Int) -> [String] {
+  package func members(of shard: Int) -> [String] {
     if let nodes = members[shard] { return nodes }
     guard let nodes = members[shard % shardCount] else {
       preconditionFailure("the shard map is empty")
@@ -124,7 +124,7 @@ public struct ShardMap: Sendable, Equatable {
 
   /// A key's place on the ring: `slot << 50 | XXH3 >> 14`, so that the order of positions refines
   /// the order of slots.
-  public static func position(of key: RawSpan) -> UInt64 {
+  package static func position(of key: RawSpan) -> UInt64 {
     UInt64(KeySlot(key).rawValue) << 50 | Ring.position(of: key) >> 14
   }
 }

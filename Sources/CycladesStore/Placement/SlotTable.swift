@@ -3,23 +3,22 @@
 /// Initially slot *x* belongs to shard `x·G/16384` of *G*, rounded down. Each shard has one
 /// contiguous range, so the topology is *G* ranges and not thousands. A ``Split`` gives the upper
 /// part of a range to an empty shard, and a merge joins two neighbours, so ranges stay contiguous.
-@_documentation(visibility: internal)
-public struct SlotTable: Sendable, Equatable {
+package struct SlotTable: Sendable, Equatable {
   /// A migration of slots from one shard to another.
-  public struct Split: Sendable, Equatable {
+  package struct Split: Sendable, Equatable {
     /// The shard that is split.
-    public var source: Int
+    package var source: Int
     /// The shard that gets its slots from ``slot`` on; a spare one until then.
-    public var target: Int
+    package var target: Int
     /// The first slot that changes hands.
-    public var slot: Int
+    package var slot: Int
     /// The number of splits that had been cancelled, and of merges, when this one began. It distinguishes this
     /// split from a cancelled one with the same source or target.
-    public var round: UInt32 = 0
+    package var round: UInt32 = 0
     /// Whether the target owns the slots. Until then the source does.
-    public var isDone = false
+    package var isDone = false
     /// Whether the split is to be rolled back, unless the target owns the slots by then.
-    public var isCancelled = false
+    package var isCancelled = false
 
     /// Whether both describe the same split, whatever their progress.
     package func isSame(as other: Split) -> Bool { (target, round) == (other.target, other.round) }
@@ -33,13 +32,13 @@ public struct SlotTable: Sendable, Equatable {
   }
 
   /// The number of shards that the cluster began with.
-  public let foundingCount: Int
+  package let foundingCount: Int
   /// The splits, in the order in which they began. Once shards have been automatic, finished ones are dropped.
-  public let splits: [Split]
+  package let splits: [Split]
   /// The patterns of `--keep-together`. Keys that match are in the shard of slot 0.
   package var keptPatterns: [[UInt8]] = []
   /// The shards that have slots, in the order of these.
-  public private(set) var shards: [Int] = []
+  package private(set) var shards: [Int] = []
   private let base: [OwnedRange]
   private var cutShards: Set<Int> = []
   /// By shard.
@@ -52,7 +51,7 @@ public struct SlotTable: Sendable, Equatable {
   /// The table of a cluster that began with so many shards, and was split since.
   ///
   /// - Precondition: every split concerns slots of its source, and a target without any.
-  public init(foundingCount: Int, splits: [Split] = []) {
+  package init(foundingCount: Int, splits: [Split] = []) {
     self.init(foundingCount: foundingCount, base: [], splits: splits)
   }
 
@@ -119,13 +118,13 @@ public struct SlotTable: Sendable, Equatable {
   }
 
   /// The shard that has a slot.
-  public func shard(of slot: KeySlot) -> Int {
+  package func shard(of slot: KeySlot) -> Int {
     owners.isEmpty
       ? Int(slot.rawValue) * foundingCount / KeySlot.count : Int(owners[Int(slot.rawValue)])
   }
 
   /// The shard that has a key.
-  public func shard(of key: RawSpan) -> Int { shard(of: slot(of: key)) }
+  package func shard(of key: RawSpan) -> Int { shard(of: slot(of: key)) }
 
   /// The slot that decides a key's shard.
   package func slot(of key: RawSpan) -> KeySlot { KeySlot(key, keepingTogether: keptPatterns) }
@@ -142,10 +141,10 @@ public struct SlotTable: Sendable, Equatable {
   }
 
   /// The slots of a shard; none of a spare one.
-  public func slots(of shard: Int) -> Range<Int> { ranges[shard] ?? 0..<0 }
+  package func slots(of shard: Int) -> Range<Int> { ranges[shard] ?? 0..<0 }
 
   /// Whether a shard has given slots away.
-  public func isCut(_ shard: Int) -> Bool { cutShards.contains(shard) }
+  package func isCut(_ shard: Int) -> Bool { cutShards.contains(shard) }
 
   /// The end of a shard's slots if it has given some away; otherwise `nil`.
   package func cut(of shard: Int) -> Int? { isCut(shard) ? slots(of: shard).upperBound : nil }
@@ -164,7 +163,7 @@ public struct SlotTable: Sendable, Equatable {
   ///   - shard: the shard to split.
   ///   - spares: the numbers of the shards that began without slots.
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
-  public func halving(_ shard: Int, spares: Range<Int>) throws(StoreError) -> Split {
+  package func halving(_ shard: Int, spares: Range<Int>) throws(StoreError) -> Split {
     guard let range = ranges[shard] else {
       throw StoreError(.badPlacement, "shard \(shard) does not exist or has no slots")
     }

@@ -2,18 +2,17 @@ internal import CycladesStateMachine
 
 /// A pattern of Redis' glob language: `*`, `?`, `[abc]`, `[^a]`, `[a-z]`, and `\` before a literal
 /// byte. Matches bytes, not characters.
-@_documentation(visibility: internal)
-public struct GlobPattern: Sendable {
+package struct GlobPattern: Sendable {
   let pattern: [UInt8]
 
   /// Makes a pattern. Every string is a valid one.
-  public init(_ pattern: String) { self.pattern = Array(pattern.utf8) }
+  package init(_ pattern: String) { self.pattern = Array(pattern.utf8) }
 
   /// Makes a pattern from bytes, which need not be UTF-8.
-  public init(_ pattern: [UInt8]) { self.pattern = pattern }
+  package init(_ pattern: [UInt8]) { self.pattern = pattern }
 
   /// Whether a pattern is so long that matching could take minutes. No legitimate pattern is.
-  public static func isTooLong(_ pattern: RawSpan) -> Bool {
+  package static func isTooLong(_ pattern: RawSpan) -> Bool {
     pattern.byteCount > 1024 && pattern.hasStar
   }
 
@@ -21,10 +20,10 @@ public struct GlobPattern: Sendable {
   ///
   /// - Complexity: O(*n* · *m*) in the lengths of string and pattern. Matching backtracks only to
   ///   the last `*`, so no pattern makes it exponential.
-  public func matches(_ text: String) -> Bool { matches(Array(text.utf8)) }
+  package func matches(_ text: String) -> Bool { matches(Array(text.utf8)) }
 
   /// Whether the pattern matches the whole of some bytes.
-  public func matches(_ text: [UInt8]) -> Bool {
+  package func matches(_ text: [UInt8]) -> Bool {
     var backtrackBudget = Int.max
     return matches(text, backtrackBudget: &backtrackBudget)
   }

@@ -62,12 +62,12 @@ extension Reply {
   }
 
   /// Appends a null: `$-1` in RESP2.
-  public mutating func appendNull(_ version: RESPVersion) {
+  package mutating func appendNull(_ version: RESPVersion) {
     append(version == .v3 ? "_\r\n" : "$-1\r\n")
   }
 
   /// Appends a null in place of an array: `*-1` in RESP2.
-  public mutating func appendNullArray(_ version: RESPVersion) {
+  package mutating func appendNullArray(_ version: RESPVersion) {
     append(version == .v3 ? "_\r\n" : "*-1\r\n")
   }
 
@@ -75,7 +75,7 @@ extension Reply {
   public mutating func appendArray(_ count: Int) { appendHead("*", count) }
 
   /// Appends the head of a map; keys and values follow in turn. RESP2: a flat array.
-  public mutating func appendMap(_ pairs: Int, _ version: RESPVersion) {
+  package mutating func appendMap(_ pairs: Int, _ version: RESPVersion) {
     if version == .v3 {
       appendHead("%", pairs, elementCount: 2 * pairs)
     } else {
@@ -84,17 +84,17 @@ extension Reply {
   }
 
   /// Appends the head of a set. RESP2: an array.
-  public mutating func appendSet(_ count: Int, _ version: RESPVersion) {
+  package mutating func appendSet(_ count: Int, _ version: RESPVersion) {
     appendHead(version == .v3 ? "~" : "*", count)
   }
 
   /// Appends the head of a push message. RESP2: an array.
-  public mutating func appendPush(_ count: Int, _ version: RESPVersion) {
+  package mutating func appendPush(_ count: Int, _ version: RESPVersion) {
     appendNumber(version == .v3 ? ">" : "*", Int64(count))
   }
 
   /// Appends a double. RESP2: a bulk string.
-  public mutating func appendDouble(_ value: Double, _ version: RESPVersion) {
+  package mutating func appendDouble(_ value: Double, _ version: RESPVersion) {
     unsafe appendWritten { unsafe cyc_resp_write_double($0, version == .v3, value) }
   }
 
@@ -111,12 +111,12 @@ extension Reply {
   }
 
   /// Appends a boolean. RESP2: the integer 0 or 1.
-  public mutating func appendBoolean(_ value: Bool, _ version: RESPVersion) {
+  package mutating func appendBoolean(_ value: Bool, _ version: RESPVersion) {
     if version == .v3 { append(value ? "#t\r\n" : "#f\r\n") } else { appendInteger(value ? 1 : 0) }
   }
 
   /// Appends verbatim text. RESP2: a bulk string.
-  public mutating func appendVerbatim(_ text: String, _ version: RESPVersion) {
+  package mutating func appendVerbatim(_ text: String, _ version: RESPVersion) {
     guard version == .v3 else { return appendBulk(text) }
     appendNumber("=", Int64(text.utf8.count) + 4)
     append("txt:")

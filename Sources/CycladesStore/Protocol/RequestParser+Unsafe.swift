@@ -35,12 +35,11 @@ public struct ProtocolViolation: Error, Hashable, Sendable, CustomStringConverti
 }
 
 /// How far an incomplete request has been parsed; see ``RequestParser/parse(_:from:)``.
-@_documentation(visibility: internal)
-public struct RequestProgress: Sendable {
+package struct RequestProgress: Sendable {
   fileprivate var raw = cyc_resp_progress()
 
   /// Makes the progress of a new request.
-  public init() {}
+  package init() {}
 }
 
 /// Finds requests in received bytes, without copying them.
@@ -89,7 +88,7 @@ public final class RequestParser {
   ///   - progress: a new value for a new request. If the request is incomplete, pass it again with
   ///     the same bytes and those that followed. It is reset when the request is complete.
   /// - Complexity: O(*n*) in the number of arguments, summed over all calls for one request.
-  public func parse(_ bytes: RawSpan, from progress: inout RequestProgress) -> Parsed {
+  package func parse(_ bytes: RawSpan, from progress: inout RequestProgress) -> Parsed {
     var request = cyc_resp_request()
     while true {
       let status = unsafe bytes.withUnsafeBytes { raw in

@@ -2,7 +2,8 @@
 /// `clusterVersion.has(.scriptUndo)`, and keeps the old behaviour for earlier log entries.
 ///
 /// Nodes serve only `ClusterVersion.floor` and later versions, so the gates up to it are for replay: only
-/// shards and the cluster map ask for them. They stay for as long as the data of release 0.5.0 must open,
+/// shards and the cluster map may ask for them, which `make lint` checks.
+/// They stay for as long as the data of release 0.5.0 must open,
 /// because every cluster up to that release began at version 1, and stayed there while a founder was
 /// missing. The script runtime's gates are in `CSources/Script/gates.h`.
 package enum VersionGate {
@@ -75,7 +76,7 @@ package enum VersionGate {
 
   // Version 7, since 0.4.0.
 
-  /// Transactions have one set of steps, with typed results; see the folder `Version6`.
+  /// Transactions have one set of steps, with typed results; see `Version6Step`.
   case typedSteps
   /// Batches of blind writes share their locks, and their home orders them.
   case orderedWrites
@@ -102,7 +103,7 @@ package enum VersionGate {
   /// A batch of pipelines has scripts and MULTI blocks, and lends keys for them.
   case compoundPipelines
 
-  // Version 9, from 0.6.0. Removable once the logs and nodes of 0.5.0 are no longer supported.
+  // Version 9, from 0.6.0. Nodes serve both sides of these during an upgrade.
 
   /// `OBJECT IDLETIME` fails, instead of answering 0.
   case refusedIdleTime

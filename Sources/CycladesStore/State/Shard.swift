@@ -20,7 +20,6 @@ struct Shard: ~Copyable {
   /// The keys of prepared transactions.
   var locks = LockTable()
   var observers = ShardObservers()
-  var plantedBug: TransactionBug?
   var scope = CommandScope()
   /// Why the current command goes back to its sender, if it does.
   var deferral: Deferral?

@@ -7,13 +7,3 @@ public enum Action: Hashable, Sendable {
   /// Sets the value to `new` if it is `expected`, and returns the value that was found.
   case compareAndSet(expected: Int, new: Int)
 }
-
-extension Action {
-  /// The value that the action leaves behind if it takes effect.
-  var written: Int? {
-    switch self {
-    case .read: nil
-    case .write(let value), .compareAndSet(_, let value): value
-    }
-  }
-}

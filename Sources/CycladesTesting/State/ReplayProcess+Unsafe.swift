@@ -20,7 +20,7 @@ struct ReplayProcess {
 
   init<State: ReplicatedState>(_ type: State.Type) throws(Unavailable) {
     guard cyc_replay_is_available() else {
-      throw Unavailable(description: "CycladesSimulator is not linked into a dynamic executable")
+      throw Unavailable(description: "CycladesTesting is not linked into a dynamic executable")
     }
     let offset = unsafe cyc_replay_type_offset(unsafeBitCast(type, to: UnsafeRawPointer.self))
     let name = offset == 0 ? _mangledTypeName(type) ?? "" : ""

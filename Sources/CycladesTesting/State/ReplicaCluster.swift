@@ -28,9 +28,8 @@ final class ReplicaCluster {
   private static let timerSlack: UInt64 = 100_000_000
   private static let turnsMax = 100_000
 
-  init(seed: UInt64, folder: String, disksLie: Bool) {
-    var options = World.Options(seed: seed, hosts: Self.nodes.count)
-    options.disksLie = disksLie
+  init(seed: UInt64, folder: String) {
+    let options = World.Options(seed: seed, hosts: Self.nodes.count)
     world = World(options)
     self.folder = folder
   }

@@ -10,8 +10,6 @@ struct StateCheck<State: ReplicatedState>: Sendable {
   let commandsPerSeed: Int
   let command: @Sendable (inout SeededGenerator, State) -> State.Command
   let invariant: @Sendable (State) throws -> Bool
-  /// A planted bug: disks report writes as durable that are not.
-  var disksLie = false
 
   /// The copies that each step is repeated on, in the first seed and in a diagnosis. A step whose
   /// result depends on a dictionary's order almost never gives the same result on all of them, so a

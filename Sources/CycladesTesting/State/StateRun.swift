@@ -69,7 +69,7 @@ final class StateRun<State: ReplicatedState>: ReplicaHostDelegate {
     self.check = check
     self.copies = copies
     self.notice = notice
-    cluster = ReplicaCluster(seed: seed, folder: folder, disksLie: check.disksLie)
+    cluster = ReplicaCluster(seed: seed, folder: folder)
     start = cluster.world.now
     record = RunRecord(seed: seed)
   }

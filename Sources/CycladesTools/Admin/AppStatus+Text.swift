@@ -1,4 +1,5 @@
 import CycladesStatus
+import CycladesSupport
 import FoundationEssentials
 
 extension AppReport {
@@ -15,9 +16,7 @@ extension AppReport {
 
 extension AppStatus {
   func jsonLine() throws -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return String(decoding: try encoder.encode(self), as: UTF8.self).escapingControls
+    return try JSON.encode(self).escapingControls
   }
 
   /// The tables that `cyclades status --app` prints.

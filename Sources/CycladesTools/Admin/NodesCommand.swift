@@ -1,5 +1,6 @@
 import ArgumentParser
 import CycladesStatus
+import CycladesSupport
 import CycladesTransport
 import FoundationEssentials
 import Glibc
@@ -86,9 +87,7 @@ package struct NodesCommand: AsyncParsableCommand {
       let report = try await StatusReport.survey(from: target.address())
       let rows = Self.rows(report)
       if json {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return print(String(decoding: try encoder.encode(rows), as: UTF8.self))
+        return print(try JSON.encode(rows))
       }
       var table = TextTable(
         ["NODE", "ZONE", "PEERS AT", "CLIENTS AT", "WEIGHT", "HOLDS", "WANTED", "STATE"],

@@ -1,4 +1,6 @@
 import ArgumentParser
+import CycladesSupport
+import CycladesTransport
 import FoundationEssentials
 import Glibc
 
@@ -41,9 +43,7 @@ package struct DemoCommand: ParsableCommand {
     var demo = try Demo(terminal, sandbox, keyCount: keys)
     try demo.run(countingWordsIn: input, files: files)
     if json {
-      let encoder = JSONEncoder()
-      encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-      writeAll(String(decoding: try encoder.encode(demo.report), as: UTF8.self) + "\n", to: 1)
+      writeAll(try JSON.encode(demo.report, isIndented: true) + "\n", to: 1)
     }
     if !demo.report.held {
       let broken = demo.report.checks.filter { !$0.held }.map { "\($0.name) (\($0.detail))" }

@@ -1,5 +1,6 @@
 import CycladesMapReduce
 import ArgumentParser
+import CycladesTransport
 import FoundationEssentials
 import Glibc
 import Synchronization

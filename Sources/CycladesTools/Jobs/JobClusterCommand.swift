@@ -5,38 +5,6 @@ import CycladesTransport
 import Glibc
 import Logging
 
-/// The credentials of every job command that connects. Parsing sets their environment variables.
-struct JobSecretOptions: ParsableArguments {
-  @OptionGroup var options: SecretOptions
-
-  func validate() throws {
-    try SecretFlags.export(secretFile: options.secretFile, isInsecure: options.insecure)
-  }
-}
-
-/// The options that select a job cluster, and admit to it.
-struct ClusterOptions: ParsableArguments {
-  @Option(
-    help: ArgumentHelp(
-      "Nodes of a job cluster. One is enough; the others are discovered.",
-      valueName: "host:port,..."))
-  var cluster: String?
-
-  @OptionGroup var secret: JobSecretOptions
-
-  /// The nodes, if a cluster is named.
-  func nodes() throws -> [SocketAddress]? {
-    try cluster.map { try $0.split(separator: ",").map { try address(String($0)) } }
-  }
-}
-
-/// Parses an address from the command line.
-func address(_ text: String) throws -> SocketAddress {
-  do { return try SocketAddress(parsing: text) } catch {
-    throw ValidationError("\(error)")
-  }
-}
-
 extension MapReduceCommand {
   /// Runs a node of a cluster.
   struct Node: AsyncParsableCommand {
@@ -48,14 +16,7 @@ extension MapReduceCommand {
         tasks.
         """)
 
-    @OptionGroup var ledger: LedgerOptions
-
-    @Option(
-      help: ArgumentHelp(
-        "The address on which workers and job submitters connect.", valueName: "host:port"))
-    var listen = "127.0.0.1:7400"
-
-    @OptionGroup var secret: JobSecretOptions
+    @OptionGroup var options: NodeOptions
 
     @Option(
       help: ArgumentHelp("For tests: exit abruptly at this decision of a job.", visibility: .hidden)
@@ -67,10 +28,11 @@ extension MapReduceCommand {
     func run() async throws {
       let logger = try monitoring.logger(label: "cyclades.mapreduce.node")
       let node = try await JobNode.start(
-        try ledger.configuration(), listen: try address(listen), jobs: .offered,
+        try options.ledger.configuration(), listen: try parseAddress(options.listen, of: "listen"),
+        jobs: .offered,
         logger: logger, diesAtDecision: dieAtDecision)
-      let page = try monitoring.serve(node, names: [listen], logger)
-      logger.announce("node \(ledger.node) takes jobs at \(node.address)")
+      let page = try monitoring.serve(node, names: [options.listen], logger)
+      logger.announce("node \(options.ledger.node) takes jobs at \(node.address)")
       if let page { logger.announce("its page is at \(page)") }
       let (interruptions, continuation) = AsyncStream.makeStream(of: Int32.self)
       onInterruption { continuation.yield($0) }
@@ -87,36 +49,7 @@ extension MapReduceCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    @Option(
-      help: ArgumentHelp(
-        "The address on which other workers fetch this worker's map output.", valueName: "host:port"
-      ))
-    var listen = "127.0.0.1:0"
-
-    @Option(
-      help: ArgumentHelp("The memory budget for job data: MiB, or as in 4GB.", valueName: "size"))
-    var memory = JobOptionDefaults.memory
-
-    @Option(help: ArgumentHelp("The folder for spill files.", valueName: "dir"))
-    var spill = "/tmp"
-
-    @Flag(help: "Fetch all input over the network, even if the job was submitted on this machine.")
-    var noLocalFiles = false
-
-    @Option(
-      help: ArgumentHelp(
-        "A folder of a shared file system, which jobs read and write as this worker's user. "
-          + "Repeatable.",
-        valueName: "dir"))
-    var shared: [String] = []
-
-    @Flag(help: "Run 'stream' jobs. Anyone who can submit a job can then run any command here.")
-    var allowCommands = false
-
-    @Option(
-      help: ArgumentHelp(
-        "The number of jobs to work on at once, each with at least 300 MiB.", valueName: "count"))
-    var maxJobs = ClusterWorkerConfiguration().jobsMax
+    @OptionGroup var options: WorkerOptions
 
     func run() throws {
       let logger = Logger(label: "cyclades.mapreduce.worker")
@@ -126,14 +59,7 @@ extension MapReduceCommand {
         }
         return
       }
-      var configuration = ClusterWorkerConfiguration()
-      configuration.listen = try address(listen)
-      configuration.memoryBytes = try memoryBudget(memory)
-      configuration.spillFolder = spill
-      configuration.usesLocalFiles = !noLocalFiles
-      configuration.sharedFolders = shared
-      configuration.allowsCommands = allowCommands
-      configuration.jobsMax = maxJobs
+      let configuration = try options.configuration()
       let cancellation = JobCancellation()
       onInterruption { _ in cancellation.cancel() }
       print("working for the cluster of \(cluster.cluster ?? ""), until interrupted")

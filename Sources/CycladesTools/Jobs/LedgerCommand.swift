@@ -1,35 +1,11 @@
 import ArgumentParser
 import CycladesMapReduce
-import CycladesPaxos
 import CycladesReplication
-import CycladesTransport
+import CycladesSupport
 import FoundationEssentials
 import Logging
 
-/// Options that make this process a replica of the job ledger, the replicated log of jobs.
-struct LedgerOptions: ParsableArguments {
-  @Option(
-    help: ArgumentHelp(
-      "The data folder of this replica of the job ledger (the job log).", valueName: "dir"))
-  var ledger: String?
-
-  @Option(help: ArgumentHelp("This replica's ID, as listed in --peers.", valueName: "id"))
-  var node: UInt32 = 1
-
-  @Option(
-    help: ArgumentHelp(
-      "All ledger replicas: 1=HOST:PORT,2=HOST:PORT,... (default: only this one)",
-      valueName: "peers"))
-  var peers: String?
-
-  @Option(
-    help: ArgumentHelp(
-      """
-      Let a majority of --peers create the ledger once they have waited this long for the others. \
-      (default: only all of them create it)
-      """, valueName: "seconds"))
-  var foundingWait: UInt32?
-
+extension LedgerOptions {
   /// Starts the replica; `nil` without `--ledger`.
   func start() async throws -> Replica? {
     guard ledger != nil else {
@@ -39,19 +15,6 @@ struct LedgerOptions: ParsableArguments {
     return try await Replica.start(
       try configuration(), logger: Logger(label: "cyclades.mapreduce.ledger")
     ) { JobLedger() }
-  }
-
-  /// The replica's configuration.
-  func configuration() throws -> ReplicaConfiguration {
-    guard let ledger else {
-      throw ValidationError("--ledger is required: the folder for this node's job ledger")
-    }
-    let peers = try PeerList(parsing: peers ?? "\(node)=127.0.0.1:0").addresses()
-    var configuration = ReplicaConfiguration(
-      cluster: "mapreduce", node: NodeID(rawValue: node), peers: peers, directory: ledger)
-    configuration.tls = try environmentFrameTLS()
-    configuration.foundingWait = foundingWait.map { .seconds($0) }
-    return configuration
   }
 
   /// Starts the replica for a command that needs an existing ledger.
@@ -71,7 +34,7 @@ extension MapReduceCommand {
   /// Prints the jobs of a cluster or a ledger.
   struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "List the jobs of a cluster or a ledger.", aliases: ["status"])
+      abstract: "List the jobs of a cluster or a ledger.")
 
     @OptionGroup var options: LedgerOptions
 
@@ -89,14 +52,7 @@ extension MapReduceCommand {
       if wanted != nil && jobs.isEmpty {
         throw CommandFailure("there is no job '\(job ?? "")'. Omit the ID to list all jobs")
       }
-      if json {
-        let lines = jobs.map {
-          "{\"id\":\"\(String($0.id, radix: 16))\",\"job\":\"\($0.name)\",\"state\":\"\($0.state)\","
-            + "\"maps\":\($0.maps),\"mapsDone\":\($0.mapsDone),\"parts\":\($0.parts),"
-            + "\"partsDone\":\($0.partsDone),\"coordinators\":\($0.coordinators)}"
-        }
-        return print("[" + lines.joined(separator: ",") + "]")
-      }
+      if json { return print(try JSON.encode(jobs.map(Row.init))) }
       if jobs.isEmpty { return print("There are no jobs.") }
       var table = TextTable(
         ["NUMBER", "JOB", "STATE", "MAPS", "PARTS", "COORDINATORS"], numeric: [3, 4, 5])
@@ -107,6 +63,18 @@ extension MapReduceCommand {
         ])
       }
       print(table.lines.joined(separator: "\n"))
+    }
+
+    private struct Row: Encodable {
+      let id, job, state: String
+      let maps, mapsDone, parts, partsDone, coordinators: Int
+
+      init(_ status: JobStatus) {
+        (id, job, state) = (String(status.id, radix: 16), status.name, status.state)
+        (maps, mapsDone) = (status.maps, status.mapsDone)
+        (parts, partsDone) = (status.parts, status.partsDone)
+        coordinators = status.coordinators
+      }
     }
 
     private func all() async throws -> [JobStatus] {

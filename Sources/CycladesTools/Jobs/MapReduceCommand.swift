@@ -32,7 +32,7 @@ package struct MapReduceCommand: ParsableCommand {
       loopback, all of them need the same --secret-file; --launch makes its own.
       """,
     subcommands: [
-      Run.self, Pipe.self, List.self, Cancel.self, Node.self, Worker.self, Generate.self,
+      Unknown.self, Pipe.self, List.self, Cancel.self, Node.self, Worker.self, Generate.self,
       Launched.self,
     ],
     groupedSubcommands: [
@@ -45,38 +45,24 @@ package struct MapReduceCommand: ParsableCommand {
           StreamCommand.self,
         ])
     ],
-    defaultSubcommand: Run.self)
+    defaultSubcommand: Unknown.self)
 }
 
 extension MapReduceCommand {
-  /// Runs a job by its name, with its parameters as arguments.
-  struct Run: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-      commandName: "run", abstract: "Run a job with parameters in JSON.",
-      discussion: """
-        These forms read one record per line, and count fields from 0:
-          topk '{"count":3,"group":0,"number":1,"separator":","}'
-                                each group's lines with the largest integers
-          groupby '{"by":[0],"number":1,"decimals":2,"separator":","}'
-                                count, sum, minimum and maximum per group, here
-                                in hundredths; "header":"name,price" skips
-                                exactly that line
-          join '{"field":1}'    join CSV lines with a store, by this field
-          kmeans '{"centres":[[0,0],[9,9]]}' --rounds 10
-                                cluster points, given as lines 'x y'
-          pagerank --rounds 10  rank pages, given as lines
-                                'page TAB rank TAB link link ...'
-        """)
+  /// Gets every word that is no subcommand.
+  struct Unknown: ParsableCommand {
+    static let configuration = CommandConfiguration(shouldDisplay: false)
 
-    @Argument(help: "The job to run: \(JobRegistry.builtin.names.joined(separator: ", ")).")
-    var job: String
+    @Argument(parsing: .allUnrecognized, help: .private)
+    var words: [String] = []
 
-    @Argument(help: "The job's arguments.")
-    var arguments: [String] = []
-
-    @OptionGroup var flags: JobFlags
-
-    func run() async throws { try await flags.run(job, arguments: arguments) }
+    func run() throws {
+      let jobs = MapReduceCommand.configuration.groupedSubcommands.flatMap(\.subcommands)
+        .compactMap { $0.configuration.commandName }.sorted().joined(separator: ", ")
+      let job = words.first.flatMap { $0.hasPrefix("-") ? nil : $0 }
+      let fault = job.map { "unknown job '\($0)'" } ?? "name the job first"
+      throw ValidationError("\(fault); available jobs: \(jobs)")
+    }
   }
 
   /// Runs one phase of a job as a filter.
@@ -93,7 +79,7 @@ extension MapReduceCommand {
     @Argument(help: "map or reduce.")
     var phase: String
 
-    @Argument(help: "The job and its arguments, as for 'cyclades mapreduce run'.")
+    @Argument(help: "The job: wordcount, index, sort, or grep and its text.")
     var job: [String]
 
     @Option(help: "The output format of reduce: text, csv, tsv or jsonl.")

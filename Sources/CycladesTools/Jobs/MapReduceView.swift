@@ -1,4 +1,5 @@
 import CycladesMapReduce
+import CycladesSupport
 import Glibc
 import Synchronization
 
@@ -97,30 +98,25 @@ final class MapReduceView: @unchecked Sendable {
 
 extension JobSummary {
   /// The summary as one line of JSON.
-  func json(job: String, output: String) -> String {
-    let figures: [(String, Int)] = [
-      ("inputFiles", inputFiles), ("inputBytes", inputBytes), ("mapTasks", mapTasks),
-      ("mapAttempts", mapAttempts), ("reduceTasks", reduceTasks),
-      ("reduceAttempts", reduceAttempts), ("workersLost", workersLost), ("records", records),
-      ("badRecords", badRecords), ("pairs", pairs), ("shuffledRecords", shuffledRecords),
-      ("shuffledBytes", shuffledBytes), ("outputRecords", outputRecords),
-      ("outputBytes", outputBytes),
-      ("spilledBytes", spilledBytes),
-    ]
-    var text = JSONText()
-    text.append("{")
-    text.add("job", job)
-    text.add("output", output)
-    for (name, figure) in figures { text.add(name, figure) }
-    text.beginField("counters")
-    text.append("{")
-    for (name, count) in counters.sorted(by: { $0.key < $1.key }) {
-      text.beginField(name)
-      text.append("\(count)")
+  func json(job: String, output: String) throws -> String {
+    struct Line: Encodable {
+      let job, output: String
+      let seconds: Double
+      let counters: [String: Int]
+      let inputFiles, inputBytes, mapTasks, mapAttempts, reduceTasks, reduceAttempts,
+        workersLost: Int
+      let records, badRecords, pairs, shuffledRecords, shuffledBytes: Int
+      let outputRecords, outputBytes, spilledBytes: Int
     }
-    text.append("}")
-    text.beginField("seconds")
-    text.append(decimal(duration / .seconds(1), places: 6) + "}")
-    return String(decoding: text.bytes, as: UTF8.self)
+    return try JSON.encode(
+      Line(
+        job: job, output: output, seconds: (duration / .microseconds(1)).rounded() / 1e6,
+        counters: counters,
+        inputFiles: inputFiles, inputBytes: inputBytes, mapTasks: mapTasks,
+        mapAttempts: mapAttempts,
+        reduceTasks: reduceTasks, reduceAttempts: reduceAttempts, workersLost: workersLost,
+        records: records, badRecords: badRecords, pairs: pairs, shuffledRecords: shuffledRecords,
+        shuffledBytes: shuffledBytes, outputRecords: outputRecords, outputBytes: outputBytes,
+        spilledBytes: spilledBytes))
   }
 }

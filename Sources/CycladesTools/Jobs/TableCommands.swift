@@ -2,8 +2,6 @@ import ArgumentParser
 import CycladesJobs
 import CycladesMapReduce
 
-// Each command also takes the arguments of `run`, which select the form with JSON parameters.
-
 struct GroupByCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "groupby", abstract: "Count, sum or average the rows of each group.",
@@ -54,16 +52,12 @@ struct GroupByCommand: AsyncParsableCommand {
       valueName: "condition"))
   var filters: [String] = []
 
-  @Argument(help: .hidden) var arguments: [String] = []
   @OptionGroup(title: "Table (detected unless given)") var table: TableFlags
   @OptionGroup(title: "Input, output and execution") var flags: JobFlags
 
   func run() async throws {
     let aggregates = aggregates(inOrderOf: CommandLine.arguments)
     let hasFlags = !(by.isEmpty && aggregates.isEmpty && filters.isEmpty)
-    guard arguments.isEmpty else {
-      return try await flags.run("groupby", arguments: arguments, table, hasOwnFlags: hasFlags)
-    }
     guard hasFlags else {
       throw ValidationError("groupby needs --by, or an aggregate such as --sum")
     }
@@ -115,15 +109,10 @@ struct TopKCommand: AsyncParsableCommand {
   @Option(help: ArgumentHelp("The columns to write. (default: all)", valueName: "column,..."))
   var columns: [String] = []
 
-  @Argument(help: .hidden) var arguments: [String] = []
   @OptionGroup(title: "Table (detected unless given)") var table: TableFlags
   @OptionGroup(title: "Input, output and execution") var flags: JobFlags
 
   func run() async throws {
-    guard arguments.isEmpty else {
-      let hasFlags = !(by + order + columns).isEmpty || ascending || count != nil
-      return try await flags.run("topk", arguments: arguments, table, hasOwnFlags: hasFlags)
-    }
     guard !order.isEmpty, count ?? 1 > 0 else {
       throw ValidationError("topk needs --order, and a --count of at least 1")
     }
@@ -163,17 +152,11 @@ struct JoinCommand: AsyncParsableCommand {
       "inner, or left to keep rows without a match. (default: inner)", valueName: "kind"))
   var how: String?
 
-  @Argument(help: .hidden) var arguments: [String] = []
   @OptionGroup(title: "Table (detected unless given)") var table: TableFlags
   @OptionGroup(title: "Input, output and execution") var flags: JobFlags
 
   func run() async throws {
-    guard arguments.isEmpty else {
-      return try await flags.run(
-        "join", arguments: arguments, table, hasOwnFlags: !(left + right + on).isEmpty || how != nil
-      )
-    }
-    guard !left.isEmpty, !right.isEmpty, !on.isEmpty, flags.input.isEmpty else {
+    guard !left.isEmpty, !right.isEmpty, !on.isEmpty, flags.options.input.isEmpty else {
       throw ValidationError("join needs --left, --right and --on, in place of --input")
     }
     guard [nil, "inner", "left"].contains(how) else {
@@ -222,15 +205,12 @@ struct SortCommand: AsyncParsableCommand {
     help: ArgumentHelp("With --by, the columns to write. (default: all)", valueName: "column,..."))
   var columns: [String] = []
 
-  @Argument(help: .hidden) var arguments: [String] = []
   @OptionGroup(title: "Table (detected unless given)") var table: TableFlags
   @OptionGroup(title: "Input, output and execution") var flags: JobFlags
 
   func run() async throws {
     let hasFlags = !(by + columns).isEmpty || numeric || descending
-    guard hasFlags, arguments.isEmpty else {
-      return try await flags.run("sort", arguments: arguments, table, hasOwnFlags: hasFlags)
-    }
+    guard hasFlags else { return try await flags.run("sort", table) }
     guard by.isEmpty else {
       return try await flags.run(
         "sort",
@@ -260,17 +240,12 @@ struct KMeansCommand: AsyncParsableCommand {
       "The coordinates. (default: all columns of numbers)", valueName: "column,..."))
   var columns: [String] = []
 
-  @Argument(help: .hidden) var arguments: [String] = []
   @OptionGroup(title: "Table (detected unless given)") var table: TableFlags
   @OptionGroup(title: "Input, output and execution") var flags: JobFlags
 
   func run() async throws {
-    guard arguments.isEmpty else {
-      return try await flags.run(
-        "kmeans", arguments: arguments, table, hasOwnFlags: k != nil || !columns.isEmpty)
-    }
     guard let k else { throw ValidationError("kmeans needs --k, the number of clusters") }
-    try await flags.run("kmeans", flags.configuration("kmeans", hasOwnFlags: true, table)) {
+    try await flags.run("kmeans", flags.configuration("kmeans", table)) {
       try JobStages($0, $1, run: $2).kMeans(k: k, columns: columns, rounds: flags.rounds ?? 100)
     }
   }
@@ -281,9 +256,7 @@ struct PageRankCommand: AsyncParsableCommand {
     commandName: "pagerank", abstract: "Rank the pages of an edge list.",
     usage: "cyclades mapreduce pagerank [--from src --to dst] --input PATH --output -",
     discussion: """
-      The ranks add up to 1, and a repeated edge counts once. Without any of this job's flags, \
-      lines of 'page TAB rank TAB link link ...' are ranked in that form instead, for --rounds \
-      rounds.
+      The ranks add up to 1, and a repeated edge counts once.
       """)
 
   @Option(
@@ -302,27 +275,21 @@ struct PageRankCommand: AsyncParsableCommand {
       "The share of a rank that comes from links. (default: 0.85)", valueName: "factor"))
   var damping: Double?
 
-  @Argument(help: .hidden) var arguments: [String] = []
   @OptionGroup(title: "Table (detected unless given)") var table: TableFlags
   @OptionGroup(title: "Input, output and execution") var flags: JobFlags
 
   func run() async throws {
-    let edges = try flags.configuration("pagerank", hasOwnFlags: true, table)
+    let edges = try flags.configuration("pagerank", table)
     let hasFlags = from != nil || to != nil || damping != nil || edges.table != TableOptions()
-    guard arguments.isEmpty else { return try await flags.run("pagerank", arguments: arguments) }
-    try await flags.run("pagerank", flags.configuration("pagerank", hasOwnFlags: false, table)) {
-      job, cancellation, run in
+    try await flags.run("pagerank", edges) { job, cancellation, run in
       let stages = try JobStages(job, cancellation, run: run)
       defer { withExtendedLifetime(stages) {} }
-      guard try hasFlags || !stages.hasRankedLines() else {
-        if !flags.json {
-          job.note("reading 'page TAB rank TAB links'; for an edge list, use --from and --to")
-        }
-        return try MapReduce.run(
-          rounds: flags.rounds ?? 1, of: stages.final, jobs: .offered, cancellation: cancellation,
-          run)
+      guard try hasFlags || !stages.mayHaveRanks() else {
+        throw MapReduceError(
+          .usage,
+          "the input has more than two columns, and the second may be a rank. Give one edge in each "
+            + "row, and name its columns, as in --from 1 --to 2")
       }
-      stages.final.workers = edges.workers
       return try stages.pageRank(
         from: from, to: to, damping: damping ?? 0.85, rounds: flags.rounds ?? 100)
     }

@@ -38,11 +38,10 @@ struct WordCountCommand: AsyncParsableCommand {
       A word is any bytes between ASCII white space, so 'The', 'the' and 'the.' are three words.
       """)
 
-  @Argument(help: .hidden) var arguments: [String] = []
   @OptionGroup(title: "Input, output and execution") var flags: JobFlags
 
   func run() async throws {
-    try await flags.run("wordcount", arguments: arguments)
+    try await flags.run("wordcount")
   }
 }
 
@@ -54,11 +53,10 @@ struct IndexCommand: AsyncParsableCommand {
       Words are those of wordcount.
       """)
 
-  @Argument(help: .hidden) var arguments: [String] = []
   @OptionGroup(title: "Input, output and execution") var flags: JobFlags
 
   func run() async throws {
-    try await flags.run("index", arguments: arguments)
+    try await flags.run("index")
   }
 }
 

@@ -1,3 +1,5 @@
+import CycladesSupport
+import CycladesTransport
 import FoundationEssentials
 import Glibc
 import Logging
@@ -20,10 +22,8 @@ struct JSONLogHandler: LogHandler {
     fields["level"] = event.level.rawValue
     fields["logger"] = label
     fields["message"] = event.message.description
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    guard let line = try? encoder.encode(fields) else { return }
-    writeAll(String(decoding: line, as: UTF8.self) + "\n", to: STDERR_FILENO)
+    guard let line = try? JSON.encode(fields) else { return }
+    writeAll(line + "\n", to: STDERR_FILENO)
   }
 }
 

@@ -1,4 +1,5 @@
 import CycladesRing
+import CycladesSupport
 import FoundationEssentials
 
 /// What `cyclades ring` prints, as text or JSON.
@@ -77,9 +78,7 @@ struct RingReport {
 
   var json: String {
     get throws {
-      let encoder = JSONEncoder()
-      encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-      return String(decoding: try encoder.encode(document), as: UTF8.self)
+      return try JSON.encode(document, isIndented: true)
     }
   }
 

@@ -1,4 +1,5 @@
 import CycladesMapReduce
+import CycladesTransport
 import Glibc
 
 package let thisProgram = "/proc/self/exe"
@@ -45,7 +46,7 @@ private let diesWithParentVariable = "CYCLADES_DIES_WITH_PARENT"
 
 /// Exits with the parent process if that asked for it: by SIGTERM, and after 3 s by force.
 package func dieWithParentIfAsked() {
-  guard environmentValue(diesWithParentVariable) != nil else { return }
+  guard environmentVariable(diesWithParentVariable) != nil else { return }
   unsafe unsetenv(diesWithParentVariable)
   startThread {
     var byte: UInt8 = 0

@@ -1,25 +1,8 @@
-package import ArgumentParser
+import ArgumentParser
+package import CycladesMapReduce
 package import CycladesTransport
 
-/// The options `--secret-file` and `--insecure` of a process that serves.
-package struct SecretOptions: ParsableArguments {
-  @Option(
-    help: ArgumentHelp(
-      """
-      Authenticate and encrypt the cluster's connections with the secret in this file, as made by \
-      'openssl rand -hex 32'. (default: $CYCLADES_SECRET_FILE)
-      """, valueName: "file"))
-  package var secretFile: String?
-
-  @Flag(
-    help: """
-      Serve other machines without a secret, a certificate or a password, and use plaintext with \
-      those that have none. (default: $CYCLADES_INSECURE)
-      """)
-  package var insecure = false
-
-  package init() {}
-
+extension SecretOptions {
   /// Sets `secret` and `isInsecure`, from the flags or else from the environment.
   package func apply(to configuration: inout ReactorConfiguration) throws {
     if let secretFile { configuration.secret = try Self.secret(in: secretFile) }

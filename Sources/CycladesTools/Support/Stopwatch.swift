@@ -1,3 +1,5 @@
+import CycladesTransport
+
 /// Measures the time since its creation.
 package struct Stopwatch {
   private let start = monotonicNanoseconds()

@@ -1,3 +1,4 @@
+import CycladesTransport
 import Glibc
 
 /// Output for people: colour and a progress bar in a terminal, plain lines anywhere else.
@@ -21,8 +22,8 @@ package final class Terminal {
 
   package init(descriptor: Int32 = STDOUT_FILENO) {
     self.descriptor = descriptor
-    columns = environmentValue("TERM") == "dumb" ? nil : terminalColumns(descriptor)
-    isColoured = columns != nil && environmentValue("NO_COLOR") == nil
+    columns = environmentVariable("TERM") == "dumb" ? nil : terminalColumns(descriptor)
+    isColoured = columns != nil && environmentVariable("NO_COLOR") == nil
   }
 
   /// Text in a style, or just the text where colour is not wanted.

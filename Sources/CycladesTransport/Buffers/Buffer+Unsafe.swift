@@ -4,14 +4,14 @@ internal import CCycladesBuffer
 ///
 /// Fill it, then `freeze` it to turn the contents into `Bytes` without a copy. A buffer does not
 /// grow; its capacity is at least the one requested.
-@safe public struct Buffer: ~Copyable {
+@safe package struct Buffer: ~Copyable {
   private let block: UnsafeMutablePointer<cyc_block>
 
   /// The number of bytes written so far.
-  public private(set) var byteCount: Int
+  package private(set) var byteCount: Int
 
   /// Takes a block of at least `minimumCapacity` bytes, at most 1 GiB.
-  public init(minimumCapacity: Int, in pool: BufferPool) throws(TransportError) {
+  package init(minimumCapacity: Int, in pool: BufferPool) throws(TransportError) {
     unsafe block = try pool.takeBlock(minimumCapacity: minimumCapacity)
     byteCount = 0
   }
@@ -33,13 +33,13 @@ internal import CCycladesBuffer
   deinit { unsafe cyc_block_release(block) }
 
   /// The most bytes it can hold.
-  public var capacity: Int { unsafe Int(block.pointee.capacity) }
+  package var capacity: Int { unsafe Int(block.pointee.capacity) }
 
   /// How many more bytes fit.
-  public var freeCapacity: Int { capacity - byteCount }
+  package var freeCapacity: Int { capacity - byteCount }
 
   /// The bytes written so far.
-  public var span: RawSpan {
+  package var span: RawSpan {
     @_lifetime(borrow self) borrowing get {
       let span = unsafe RawSpan(_unsafeStart: start, byteCount: byteCount)
       return unsafe _overrideLifetime(span, borrowing: self)
@@ -47,7 +47,7 @@ internal import CCycladesBuffer
   }
 
   /// Appends a span, which must fit.
-  public mutating func append(_ bytes: RawSpan) {
+  package mutating func append(_ bytes: RawSpan) {
     precondition(bytes.byteCount <= freeCapacity, "the bytes do not fit into the buffer")
     unsafe bytes.withUnsafeBytes { source in
       guard let from = source.baseAddress else { return }
@@ -57,10 +57,10 @@ internal import CCycladesBuffer
   }
 
   /// Appends an array's bytes, which must fit.
-  public mutating func append(_ bytes: [UInt8]) { append(RawSpan(_elements: bytes.span)) }
+  package mutating func append(_ bytes: [UInt8]) { append(RawSpan(_elements: bytes.span)) }
 
   /// Appends an integer's bytes, least significant first; they must fit.
-  public mutating func append<T: FixedWidthInteger & BitwiseCopyable>(littleEndian value: T) {
+  package mutating func append<T: FixedWidthInteger & BitwiseCopyable>(littleEndian value: T) {
     let size = MemoryLayout<T>.size
     precondition(size <= freeCapacity, "the integer does not fit into the buffer")
     unsafe (start + byteCount).storeBytes(of: value.littleEndian, as: T.self)
@@ -68,7 +68,7 @@ internal import CCycladesBuffer
   }
 
   /// Appends what `body` writes into the next `limit` bytes, which must fit.
-  public mutating func append(atMost limit: Int, _ body: (inout OutputRawSpan) -> Void) {
+  package mutating func append(atMost limit: Int, _ body: (inout OutputRawSpan) -> Void) {
     precondition(limit >= 0 && limit <= freeCapacity, "the limit does not fit into the buffer")
     byteCount += unsafe writeRawSpan(start + byteCount, limit, body)
   }
@@ -95,7 +95,7 @@ internal import CCycladesBuffer
   /// What was written, as `Bytes`, without a copy.
   ///
   /// - Complexity: O(1).
-  public consuming func freeze() -> Bytes { unsafe Bytes(adopting: takeSlice()) }
+  package consuming func freeze() -> Bytes { unsafe Bytes(adopting: takeSlice()) }
 
   /// What was written, as a slice that owns the block.
   consuming func takeSlice() -> cyc_slice {

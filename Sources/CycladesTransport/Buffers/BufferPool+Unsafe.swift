@@ -5,11 +5,11 @@ internal import CCycladesBuffer
 ///
 /// A pool and all that is made from it belong to one thread. Its memory is given back when the pool
 /// and the last `Bytes` from it are gone.
-@safe public final class BufferPool {
+@safe package final class BufferPool {
   let raw: OpaquePointer
 
   /// Makes a pool that never holds more than `budgetBytes` of memory, free blocks included.
-  public init(budgetBytes: Int) {
+  package init(budgetBytes: Int) {
     precondition(budgetBytes >= 0, "budgetBytes must not be negative")
     guard let raw = unsafe cyc_pool_create(UInt64(budgetBytes)) else {
       fatalError("out of memory for the header of a buffer pool")
@@ -23,7 +23,7 @@ internal import CCycladesBuffer
   package func releaseIdleBlocks() { unsafe cyc_pool_release_idle(raw) }
 
   /// The pool's current statistics.
-  public var statistics: Statistics {
+  package var statistics: Statistics {
     let report = unsafe cyc_pool_report(raw)
     return Statistics(
       budgetBytes: Int(report.budget_bytes), mappedBytes: Int(report.mapped_bytes),
@@ -32,19 +32,19 @@ internal import CCycladesBuffer
   }
 
   /// The statistics of a pool.
-  public struct Statistics: Sendable, Hashable {
+  package struct Statistics: Sendable, Hashable {
     /// The most bytes the pool may hold.
-    public var budgetBytes: Int
+    package var budgetBytes: Int
     /// Bytes held from the system, free blocks included.
-    public var mappedBytes: Int
+    package var mappedBytes: Int
     /// Capacity of the blocks in use, in bytes.
-    public var takenBytes: Int
+    package var takenBytes: Int
     /// Blocks in use.
-    public var takenBlocks: Int
+    package var takenBlocks: Int
     /// Blocks ever taken.
-    public var takes: UInt64
+    package var takes: UInt64
     /// Blocks refused because of the budget.
-    public var refusals: UInt64
+    package var refusals: UInt64
   }
 
   /// The priority of an allocation.

@@ -17,7 +17,7 @@ package import CCycladesBuffer
   /// Copies a span into a block of its own.
   ///
   /// - Complexity: O(*n*) for *n* bytes.
-  public convenience init(copying bytes: RawSpan, in pool: BufferPool) throws(TransportError) {
+  package convenience init(copying bytes: RawSpan, in pool: BufferPool) throws(TransportError) {
     var buffer = try Buffer(minimumCapacity: bytes.byteCount, in: pool)
     buffer.append(bytes)
     unsafe self.init(adopting: buffer.takeSlice())
@@ -26,7 +26,7 @@ package import CCycladesBuffer
   /// Copies an array into a block of its own.
   ///
   /// - Complexity: O(*n*) for *n* bytes.
-  public convenience init(copying bytes: [UInt8], in pool: BufferPool) throws(TransportError) {
+  package convenience init(copying bytes: [UInt8], in pool: BufferPool) throws(TransportError) {
     try self.init(copying: RawSpan(_elements: bytes.span), in: pool)
   }
 

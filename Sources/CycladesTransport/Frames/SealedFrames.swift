@@ -44,18 +44,17 @@ extension FrameHandler where Self: ~Copyable {
 /// let listener = try reactor.listen(
 ///   on: address, mode: .frames(maximumSize: 1 << 20), endpoint: endpoint)
 /// ```
-@_documentation(visibility: internal)
-public struct SealedFrames<Handler: FrameHandler & ~Copyable>: ConnectionHandler, ~Copyable {
+package struct SealedFrames<Handler: FrameHandler & ~Copyable>: ConnectionHandler, ~Copyable {
   @usableFromInline var handler: Handler
   @usableFromInline var faults: FrameFaults?
   @usableFromInline var fault: SealedFrame.Fault?
   @usableFromInline var peer: SocketAddress?
 
   /// Wraps a handler.
-  public init(_ handler: consuming Handler) { self.handler = handler }
+  package init(_ handler: consuming Handler) { self.handler = handler }
 
   /// Forwards to the handler.
-  public mutating func opened(_ io: inout ConnectionIO) {
+  package mutating func opened(_ io: inout ConnectionIO) {
     peer = io.peerAddress
     faults = io.reactor.frameFaults
     handler.opened(&io)
@@ -63,7 +62,7 @@ public struct SealedFrames<Handler: FrameHandler & ~Copyable>: ConnectionHandler
 
   /// Verifies the frame and passes it to the handler.
   @inlinable
-  public mutating func received(frame: RawSpan, _ io: inout ConnectionIO) {
+  package mutating func received(frame: RawSpan, _ io: inout ConnectionIO) {
     guard let kind = try? SealedFrame.check(frame) else { return refuse(frame, &io) }
     handler.received(kind, frame.extracting(droppingFirst: SealedFrame.headerSize), &io)
   }
@@ -79,13 +78,13 @@ public struct SealedFrames<Handler: FrameHandler & ~Copyable>: ConnectionHandler
   }
 
   /// Forwards to the handler.
-  public mutating func inputEnded(_ io: inout ConnectionIO) -> InputEnd { handler.inputEnded(&io) }
+  package mutating func inputEnded(_ io: inout ConnectionIO) -> InputEnd { handler.inputEnded(&io) }
 
   /// Forwards to the handler.
-  public mutating func drained(_ io: inout ConnectionIO) { handler.drained(&io) }
+  package mutating func drained(_ io: inout ConnectionIO) { handler.drained(&io) }
 
   /// Counts and logs an invalid frame, then forwards to the handler.
-  public mutating func closed(_ reason: CloseReason) {
+  package mutating func closed(_ reason: CloseReason) {
     // The reactor rejects a size out of range before it delivers a frame.
     if reason == .protocolViolation, fault == nil { fault = .size }
     if let fault { faults?.note(fault, from: peer) }

@@ -15,7 +15,7 @@ public import Logging
 /// and then releases them, so they may hold strong references to it.
 public final class Reactor {
   /// The buffer pool that everything on this reactor shares.
-  public let pool: BufferPool
+  package let pool: BufferPool
   /// The mailbox through which other threads run code on the reactor.
   public let mailbox: Mailbox
   /// The reactor's thread as an executor of tasks and actors.
@@ -183,7 +183,7 @@ public final class Reactor {
   }
 
   /// Adds an observer of event loop iterations. It is kept alive until `run` returns.
-  public func addTurnObserver(_ observer: any TurnObserver) { observers.append(observer) }
+  package func addTurnObserver(_ observer: any TurnObserver) { observers.append(observer) }
 
   /// Busy-polls for this long instead of sleeping, which saves a wake-up when input is expected
   /// soon.
@@ -451,7 +451,7 @@ public final class Reactor {
   /// write completes (`RWF_DSYNC`, or `fdatasync` where that is refused). File operations are not
   /// ordered: wait for one to complete before starting another that depends on it. The descriptor
   /// must stay open until then.
-  public func write(
+  package func write(
     _ slices: [Bytes], to file: Int32, at offset: Int64, durable: Bool,
     completion: any FileCompletion, token: UInt64
   ) {
@@ -464,7 +464,7 @@ public final class Reactor {
   ///
   /// The completion receives `completed(_:bytes:)`, or `completed(_:result:)` with a negative error
   /// number, which is `-ENOBUFS` if the pool has no block of that size.
-  public func read(
+  package func read(
     _ byteCount: Int, from file: Int32, at offset: Int64, completion: any FileCompletion,
     token: UInt64
   ) {
@@ -474,7 +474,7 @@ public final class Reactor {
   }
 
   /// Makes what was written to a file durable (`fdatasync`); the completion's result is 0.
-  public func sync(_ file: Int32, completion: any FileCompletion, token: UInt64) {
+  package func sync(_ file: Int32, completion: any FileCompletion, token: UInt64) {
     let user = files.insert(completion, token)
     let result = core.syncFile(file, user: user)
     if result < 0 { fail(user, result) }

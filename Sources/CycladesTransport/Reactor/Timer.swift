@@ -29,7 +29,7 @@ public struct Timer: Hashable, Sendable {
 }
 
 /// Receives the results of file operations.
-public protocol FileCompletion: AnyObject {
+package protocol FileCompletion: AnyObject {
   /// The operation with this token completed.
   ///
   /// `result` is the number of bytes written (0 for a sync), or a negative error number. After an
@@ -42,12 +42,12 @@ public protocol FileCompletion: AnyObject {
 
 extension FileCompletion {
   /// Does nothing, which suits types that only write.
-  public func completed(_ token: UInt64, bytes: Bytes) {}
+  package func completed(_ token: UInt64, bytes: Bytes) {}
 }
 
 /// An observer that is called at the end of each event loop iteration, after all events are
 /// delivered.
-public protocol TurnObserver: AnyObject {
+package protocol TurnObserver: AnyObject {
   /// Called once per iteration, before queued sends and file operations are submitted.
   func turnEnding()
 }

@@ -1,4 +1,5 @@
 internal import CCycladesReactor
+internal import CycladesPlanted
 
 /// A simulated environment for whole nodes: a virtual clock, a network and disks that can fail, all
 /// on one thread.
@@ -28,8 +29,6 @@ internal import CCycladesReactor
     package var disk = (least: Duration.microseconds(50), spread: Duration.microseconds(150))
     /// The fraction of sends that are short.
     package var shortSends = 0.0
-    /// A planted bug: disks report writes as durable that are not. A simulation must detect it.
-    package var disksLie = false
     /// Whether a crash may also destroy one 4 KiB sector of the last durable write.
     package var losesSectors = false
 
@@ -65,7 +64,7 @@ internal import CCycladesReactor
     raw.disk_ns = options.disk.least.nanosecondsClamped
     raw.disk_spread_ns = options.disk.spread.nanosecondsClamped
     raw.short_ppm = UInt32(options.shortSends * 1_000_000)
-    raw.disks_lie = options.disksLie
+    raw.disks_lie = planted("disksLie")
     raw.loses_sectors = options.losesSectors
     guard let world = unsafe cyc_world_create(&raw) else {
       preconditionFailure("out of memory for a world")

@@ -1,4 +1,5 @@
 internal import CCycladesReactor
+internal import Dispatch
 public import Logging
 import Synchronization
 
@@ -9,7 +10,7 @@ public final class ReactorThread: Sendable {
     case ended(failure: (any Error)?, statistics: ReactorStatistics)
   }
   private let phase = Mutex(Phase.running(waiters: []))
-  private let ended = Latch()
+  private let ended = DispatchSemaphore(value: 0)
 
   /// The thread's name.
   public let name: String
@@ -85,7 +86,7 @@ public final class ReactorThread: Sendable {
       phase = .ended(failure: failure, statistics: reactor.statistics)
       return waiters
     }
-    ended.open()
+    ended.signal()
     for waiter in waiters { waiter.resume() }
   }
 
@@ -93,7 +94,10 @@ public final class ReactorThread: Sendable {
   public func stop() { mailbox.post { $0.stop() } }
 
   /// Blocks until the reactor has stopped.
-  public func join() { ended.wait() }
+  public func join() {
+    ended.wait()
+    ended.signal()
+  }
 
   /// Waits until the reactor has stopped.
   public func finished() async {
@@ -127,19 +131,20 @@ public final class ReactorThread: Sendable {
 /// A one-shot future that passes the result of a call to a waiting thread.
 package final class ThreadOutcome<Value: Sendable>: Sendable {
   private let outcome = Mutex<Result<Value, any Error>?>(nil)
-  private let isKnown = Latch()
+  private let isKnown = DispatchSemaphore(value: 0)
 
   package init() {}
 
   /// Sets the result. Only the first call has an effect.
   package func set(_ result: Result<Value, any Error>) {
     outcome.withLock { $0 = $0 ?? result }
-    isKnown.open()
+    isKnown.signal()
   }
 
   /// Blocks until the call has completed, and returns or throws its result.
   package func wait() throws -> Value {
     isKnown.wait()
+    isKnown.signal()
     return try outcome.withLock { $0! }.get()
   }
 }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import CycladesActorsTests
 
-/// Opens the folders that earlier releases wrote with Tests/Upgrade/AppFixtures/main.swift. The
+/// Opens the folders that earlier releases wrote with Tests/System/Upgrade/AppFixtures/main.swift. The
 /// stopped cluster has everything in snapshots; the killed one has most shards only in its logs.
 @Suite(.timeLimit(.minutes(5))) struct ActorFixtureTests {
   private static let releases = ["06f5d56c", "35782ebf", "aa508085"]

@@ -118,7 +118,7 @@ struct ServeSettingsTests {
     let settings = try ServeSettings.parse(
       base + [
         "--max-value", "128MB", "--max-memory", "2g", "--shards", "4", "--io", "epoll", "--lease",
-        "200", "--reactors", "2", "--patience", "2.5",
+        "200", "--reactors", "2", "--request-timeout", "2.5",
       ])
     let configuration = try settings.serverConfiguration()
     #expect(configuration.node == NodeID(2))
@@ -127,7 +127,7 @@ struct ServeSettingsTests {
     // As redis.conf and CONFIG SET have it.
     #expect(configuration.maximumMemoryBytes == 2_000_000_000)
     #expect(configuration.shards == 4 && configuration.reactors == 2)
-    #expect(configuration.patience == .milliseconds(2500))
+    #expect(configuration.timeout == .milliseconds(2500))
     #expect(configuration.lease == Lease(duration: 200_000_000))
     #expect(configuration.reactor.io == .epoll)
     #expect(configuration.peerListen == nil && configuration.password == nil)
@@ -204,8 +204,8 @@ struct ServeSettingsTests {
     #expect(known.peers.keys.sorted() == [1, 2, 3].map { NodeID(rawValue: $0) })
     #expect(known.founders == [1, 2, 3, 4].map { NodeID(rawValue: $0) })
     #expect(known.peerNames == [NodeID(2): "localhost:2", NodeID(4): "nobody.invalid:4"])
-    #expect(throws: CommandFailure.self) { try configuration("1=nobody.invalid:1,2=localhost:2") }
-    #expect(throws: CommandFailure.self) { try configuration("1=localhost:1,2=localhost") }
+    #expect(throws: TransportError.self) { try configuration("1=nobody.invalid:1,2=localhost:2") }
+    #expect(throws: TransportError.self) { try configuration("1=localhost:1,2=localhost") }
   }
 
   @Test("a node that has joined starts with what it knows when nobody answers")

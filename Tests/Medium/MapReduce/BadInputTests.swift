@@ -1,3 +1,4 @@
+import CycladesReplication
 import Glibc
 import Testing
 
@@ -27,7 +28,7 @@ struct BadInputTests {
       limit: 4096)
     #expect(output.contains("cannot spill to '\(out)/.spill-"), "\(output)")
     #expect(output.hasSuffix("1\n"))
-    #expect(Files.names(in: out) == nil)
+    #expect(Files.entries(in: out) == nil)
     // Nothing but room was missing.
     let again = try shell(
       "'\(program)' mapreduce sort --input '\(lines)' --output '\(out)' --workers \(workers)"
@@ -45,7 +46,7 @@ struct BadInputTests {
       "sort --input '\(lines)' --output '\(out)' --workers \(workers) --partitions 2", limit: 1024)
     #expect(output.contains("cannot write '\(out)/.part-0000"), "\(output)")
     #expect(output.hasSuffix("1\n"))
-    #expect(Files.names(in: out) == nil)
+    #expect(Files.entries(in: out) == nil)
   }
 
   // ThreadSanitizer crashes at start under a file size limit of 0.
@@ -59,39 +60,8 @@ struct BadInputTests {
     let output = try run(arguments, limit: 0)
     #expect(output.contains("cannot write to '\(out)': File too large"), "\(output)")
     #expect(output.hasSuffix("1\n"))
-    #expect(Files.names(in: folder.path) == ["text"])
+    #expect(Files.entries(in: folder.path) == ["text"])
     #expect(try run(arguments, limit: 1024).hasSuffix("0\n"))
-  }
-
-  /// Groups lines by their second field, with the number in the first.
-  private func group(_ text: String, badRecords: Int = 0) throws -> [String] {
-    let folder = try TemporaryFolder()
-    var job = JobConfiguration(
-      job: "groupby", arguments: [#"{"by":[1],"number":0}"#],
-      inputs: [try folder.write("text", text)], output: folder.file("out"))
-    job.badRecordLimit = badRecords
-    _ = try MapReduce.run(job, jobs: .builtin, logger: quiet)
-    return try MapReduce.lines(of: job.output)
-  }
-
-  @Test("a quoted field that goes on in the next line is named, and a quote within a field is not")
-  func quotedNewline() throws {
-    #expect(try group("1,5\" pipe\n2,\"a \"\"b\"\"\"\n").count == 2)
-    // The rest of the field would be a record of its own, so that no limit allows it.
-    for limit in [0, 100] {
-      #expect {
-        try group("3,\"a\n4,b\"\n5,c\n", badRecords: limit)
-      } throws: {
-        "\($0)".contains("text at byte 0: a quoted field continues on the next line")
-      }
-    }
-  }
-
-  @Test("a line with more of a field after its closing quote is a bad record")
-  func strayQuote() throws {
-    let text = "3,\"5\" pipe\"\n4,\"5\" hose\"\n5,\"c\"\n"
-    #expect { try group(text) } throws: { "\($0)".contains("after its closing quote") }
-    #expect(try group(text, badRecords: 2).map { $0.prefix(2) } == ["c\t"])
   }
 
   @Test("a separator between quotes is none to those who look for the greatest, either")
@@ -101,13 +71,13 @@ struct BadInputTests {
     var job = JobConfiguration(
       job: "topk", arguments: [#"{"count":1,"group":0,"number":3,"separator":","}"#],
       inputs: [try folder.write("text", text)], output: folder.file("out"))
-    _ = try MapReduce.run(job, jobs: .builtin, logger: quiet)
+    _ = try MapReduce.run(job, jobs: .samples, logger: quiet)
     #expect(try MapReduce.lines(of: job.output) == ["1\t1,\"Paris, FR\",5,90"])
     // Words with blanks between them may be in quotes, or half of them.
     job.inputs = [try folder.write("words", "\"a b\", 3\n\"a c 4\n")]
     job.arguments = [#"{"count":1,"group":0,"number":2}"#]
     job.overwrites = true
-    _ = try MapReduce.run(job, jobs: .builtin, logger: quiet)
+    _ = try MapReduce.run(job, jobs: .samples, logger: quiet)
     #expect(try MapReduce.lines(of: job.output) == ["\"a\t\"a c 4"])
   }
 
@@ -120,7 +90,7 @@ struct BadInputTests {
       limit: 1024)
     #expect(
       output.contains("cannot write trace '\(text)/x'") && output.hasSuffix("1\n"), "\(output)")
-    #expect(Files.names(in: folder.path) == ["text"])
+    #expect(Files.entries(in: folder.path) == ["text"])
   }
 
   @Test("a link to nowhere in an input folder is named")

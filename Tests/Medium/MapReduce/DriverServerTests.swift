@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesReplication
 import CycladesTransport
 import Testing
 
@@ -137,7 +138,7 @@ struct DriverServerTests {
       #expect(table.isClosed, "misdeed \(misdeed)")
       #expect(table.answers.allSatisfy { Frame.kind(of: $0) == .partKept }, "misdeed \(misdeed)")
       // What was begun vanishes with the connection.
-      #expect(Files.names(in: table.folder.file("out")) == ["_JOB"], "misdeed \(misdeed)")
+      #expect(Files.entries(in: table.folder.file("out")) == ["_JOB"], "misdeed \(misdeed)")
     }
   }
 

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesReplication
 import Testing
 
 @testable import CycladesMapReduce
@@ -34,8 +35,8 @@ struct GoldenTests {
     var configuration = JobConfiguration(
       job: job, arguments: arguments, inputs: [try text(folder)], output: folder.file("out"))
     configuration.splitBytes = 1 << 19
-    _ = try MapReduce.run(configuration, jobs: .builtin, logger: quiet)
-    let manifest = try Files.contents(folder.file("out/MANIFEST"))
+    _ = try MapReduce.run(configuration, jobs: .samples, logger: quiet)
+    let manifest = try Files.contents(folder.file("out/_MANIFEST"))
     let found = unsafe manifest.withUnsafeBytes { unsafe hash($0) }
     #expect(found == digest, "\(job): \(found) \(String(decoding: manifest, as: UTF8.self))")
   }
@@ -46,7 +47,7 @@ struct GoldenTests {
     let path = try text(folder)
     let configuration = JobConfiguration(
       job: "wordcount", inputs: [path], output: folder.file("out"))
-    _ = try MapReduce.run(configuration, jobs: .builtin, logger: quiet)
+    _ = try MapReduce.run(configuration, jobs: .samples, logger: quiet)
     let script = "{ for (i = 1; i <= NF; i++) n[$i]++ } END { for (w in n) print w \"\\t\" n[w] }"
     #expect(
       try outputLines(folder.file("out")) == shell("awk '\(script)' '\(path)' | sort"))

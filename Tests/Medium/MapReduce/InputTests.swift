@@ -123,7 +123,7 @@ struct InputTests {
           folder.file("out/\($0)")
         })
     // What is named is meant.
-    let named = ["out/MANIFEST", "out/_old", "out/.x"].map(folder.file)
+    let named = ["out/_MANIFEST", "out/_old", "out/.x"].map(folder.file)
     #expect(try InputFiles.find(named).count == 3)
   }
 

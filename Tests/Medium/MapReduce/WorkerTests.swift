@@ -11,8 +11,8 @@ extension WorkerTests {
     var configuration = try configuration(folder, workers: 0)
     let expected = try run(configuration)
     configuration.workers = 2
-    configuration.disturbances = [
-      Disturbance(worker: 1, mapsDone: min(mapsDone, expected.summary.mapTasks), signal: SIGKILL)
+    configuration.faultInjections = [
+      FaultInjection(worker: 1, mapsDone: min(mapsDone, expected.summary.mapTasks), signal: SIGKILL)
     ]
     // On a busy machine the first worker may be done before the second one has joined.
     var lost = 0

@@ -4,7 +4,7 @@ import Testing
 
 @testable import CycladesReplicatedTests
 
-/// The state of Tests/Upgrade/AppFixtures/main.swift.
+/// The state of Tests/System/Upgrade/AppFixtures/main.swift.
 private struct Shop: ReplicatedState, Codable {
   enum Command: Codable { case sell(String) }
   struct SoldOut: Error, Codable {}

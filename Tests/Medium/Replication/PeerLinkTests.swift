@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 import Testing
 
@@ -141,10 +142,9 @@ struct PeerLinkTests {
     try trio.stop()
   }
 
-  @Test(
-    "heartbeats that have waited in a queue are no skew", arguments: [nil, HostBug.delayIsSkew])
-  func delay(bug: HostBug?) throws {
-    let trio = try Trio(World.Options(seed: 1, hosts: 3), plantedBug: bug)
+  @Test("heartbeats that have waited in a queue are no skew")
+  func delay() throws {
+    let trio = try Trio(World.Options(seed: 1, hosts: 3))
     let message = [UInt8](repeating: 7, count: 300_000)
     for peer in [1, 2] {
       trio.world.limit(from: peer, to: 0, bytesPerSecond: 100_000)
@@ -155,9 +155,13 @@ struct PeerLinkTests {
       try trio.run(for: .milliseconds(5))
       wasWrong = wasWrong || trio.hosts[0].time != trio.reactors[0].wallClockMilliseconds
     }
-    #expect(wasWrong == (bug != nil))
+    #expect(wasWrong == planted("delayIsSkew"))
     try trio.stop()
   }
+
+  #if PLANTED_BUGS
+    @Test func plantedBugShows() throws { try PlantedBug.delayIsSkew.plant(delay) }
+  #endif
 
   @Test("a peer's other addresses get the name that its certificate must have")
   func names() throws {

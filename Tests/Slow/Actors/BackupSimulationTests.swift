@@ -1,5 +1,6 @@
 import CycladesActorTesting
 import CycladesActors
+import CycladesPlanted
 import Foundation
 import Testing
 
@@ -60,14 +61,14 @@ private final class BackupRun: @unchecked Sendable {
 
   deinit { try? FileManager.default.removeItem(atPath: folder) }
 
-  func run(seed: UInt64, plantsBug: Bool) throws {
+  func run(seed: UInt64) throws {
     var options = ActorOptions()
     options.shards = 3
     try ActorSimulation.run([Pouch.self], seed: seed, options: options) { [self] simulation in
       await withDiscardingTaskGroup { group in
         for _ in 0..<2 { group.addTask { await self.transfer(simulation) } }
         group.addTask { await self.raiseMarks(simulation) }
-        await takeBackups(simulation, plantsBug: plantsBug)
+        await takeBackups(simulation)
       }
     }
     for (index, backup) in backups.enumerated() {
@@ -78,7 +79,7 @@ private final class BackupRun: @unchecked Sendable {
     }
   }
 
-  private func takeBackups(_ simulation: ActorSimulation, plantsBug: Bool) async {
+  private func takeBackups(_ simulation: ActorSimulation) async {
     while backups.count < 2 {
       await simulation.sleep(for: .milliseconds(simulation.random(in: 0..<1000)))
       isLoaded = true
@@ -91,7 +92,7 @@ private final class BackupRun: @unchecked Sendable {
           self.isLoaded = false
         }
         // It fails if its node crashes or is cut off.
-        if (try? await simulation.backUp(to: path, plantsInconsistentCut: plantsBug)) != nil {
+        if (try? await simulation.backUp(to: path)) != nil {
           backups.append(Backup(path: path, required: required, lastID: lastID))
         }
       }
@@ -163,19 +164,21 @@ private final class BackupRun: @unchecked Sendable {
 
   @Test func backupsUnderFaultsRestoreExactly() {
     for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
-      do { try BackupRun().run(seed: seed, plantsBug: false) } catch {
+      do { try BackupRun().run(seed: seed) } catch {
         Issue.record(error, "the backups of seed \(seed)")
       }
     }
   }
 
-  @Test func aPlantedInconsistentCutIsFound() {
-    for seed in UInt64(1)...100 {
-      do { try BackupRun().run(seed: seed, plantsBug: true) } catch {
-        #expect("\(error)".contains("Violation"))
-        return print("inconsistent cut, in the backups of seed \(seed): \(error)")
+  #if PLANTED_BUGS
+    @Test func plantedBugIsFound() {
+      for seed in UInt64(1)...100 {
+        do { try PlantedBug.unconfirmedCut.plant { try BackupRun().run(seed: seed) } } catch {
+          #expect("\(error)".contains("Violation"))
+          return PlantedBug.unconfirmedCut.reportFound(seed: seed, error)
+        }
       }
+      Issue.record("no seed found it")
     }
-    Issue.record("no seed found it")
-  }
+  #endif
 }

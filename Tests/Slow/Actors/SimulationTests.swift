@@ -1,5 +1,6 @@
 import CycladesActorTesting
 import CycladesActors
+import CycladesPlanted
 import Foundation
 import Synchronization
 import Testing
@@ -302,38 +303,9 @@ private final class Bank: @unchecked Sendable {
   }
 }
 
-private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
-  if bug == .concurrentKeyRunsTwice || bug == .keyIgnoresArguments {
-    return try RepeatedSales.simulate(seed: seed, bug: bug)
-  }
-  if bug == .freedValueWaitsForTurn {
-    return try MemberSimulation.simulateHandovers(seed: seed, bug: bug)
-  }
-  if bug == .dropsReplacedIndex || bug == .rolloutSetsAside {
-    return try MemberSimulation.simulateReplacement(seed: seed, bug: bug)
-  }
-  if bug == .rewritesFillDisk {
-    return try PressureSimulation.simulateFullDisks(seed: seed, bug: bug)
-  }
-  if bug == .bulkIsSilence { return try PressureSimulation.simulateSlowLinks(seed: seed, bug: bug) }
-  if bug == .damageBlocksMerges {
-    return try PressureSimulation.simulateLostRun(seed: seed, bug: bug)
-  }
-  if bug == .lateClaim { return try DrainSimulation.simulate(seed: seed, bug: bug) }
-  if bug == .lostWakeUp { return try WatchSimulation.simulate(seed: seed, bug: bug) }
-  if bug == .twoOwners || bug == .staleIndexRow {
-    return try IndexSimulation.simulate(seed: seed, bug: bug)
-  }
-  if bug == .cutByLogTime { return try ArchiveSimulation.simulate(seed: seed, bug: bug) }
-  if bug == .keyHasOneName || bug == .restartIsRefused {
-    return try RolloutSimulation.simulate(seed: seed, bug: bug)
-  }
-  if [.lostTombstone, .runDeletedEarly, .deltaAppliedTwice, .damageIsAbsence].contains(bug) {
-    return try StorageSimulation.simulate(seed: seed, bug: bug)
-  }
+private func simulate(seed: UInt64) throws {
   var options = ActorOptions()
   options.shards = 3
-  options.plantedBug = bug
   options.idleTimeout = seed % 2 == 0 ? .milliseconds(200) : .seconds(60)
   options.callTimeout = seed % 3 == 2 ? .milliseconds(seed % 9 == 2 ? 200 : 1000) : .seconds(60)
   options.mailboxMax = [10_000, 1, 2, 4, 10_000][Int(seed % 5)]
@@ -464,28 +436,49 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
     #expect(error?.cause.contains(" ran at ") == true)
   }
 
-  /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 may take
-  /// a quarter of an hour, and prints the seed to put here.
-  private static let knownSeeds: [ActorBug: UInt64] = [
-    .staleCommit: 72, .staleRead: 118, .mailboxDeadlock: 2, .timeoutRestartsShard: 2,
-    .forgetsOutbox: 6, .repliesBeforeCommit: 2, .restartIsRefused: 7, .runDeletedEarly: 4,
-    .damageIsAbsence: 13, .lateClaim: 85, .lostWakeUp: 50, .twoOwners: 20, .staleIndexRow: 19,
-    .cutByLogTime: 3, .rolloutSetsAside: 13, .damageBlocksMerges: 2,
-  ]
-
-  @Test("planted bugs are found", arguments: ActorBug.allCases)
-  func plantedBugs(bug: ActorBug) {
-    let known = Self.knownSeeds[bug] ?? 1
-    let seeds = [known] + (1...300).filter { $0 != known }
-    let found = seeds.lazy.compactMap { seed -> (any Error)? in
-      do { try simulate(seed: seed, bug: bug) } catch { return error }
-      return nil
-    }.first { _ in true }
-    let signs: [ActorBug: String] = [
-      .restartIsRefused: "refuses to start", .runDeletedEarly: "has lost a run",
-      .staleIndexRow: "another value than it has stored",
+  #if PLANTED_BUGS
+    /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 may take
+    /// a quarter of an hour, and prints the seed to put here.
+    private static let knownSeeds: [PlantedBug: UInt64] = [
+      .staleCommit: 72, .staleRead: 118, .mailboxDeadlock: 2, .timeoutRestartsShard: 2,
+      .forgetsOutbox: 6, .repliesBeforeCommit: 2, .restartIsRefused: 7, .runDeletedEarly: 4,
+      .damageIsAbsence: 13, .lateClaim: 85, .lostWakeUp: 50, .twoOwners: 20, .staleIndexRow: 19,
+      .cutByLogTime: 3, .rolloutSetsAside: 13, .damageBlocksMerges: 2,
     ]
-    #expect("\(found as Any)".contains(signs[bug] ?? "Violation"))
-    print("\(bug): \(found as Any)")
-  }
+
+    private func runScenario(of bug: PlantedBug, seed: UInt64) throws {
+      switch bug {
+      case .concurrentKeyRunsTwice, .keyIgnoresArguments: try RepeatedSales.simulate(seed: seed)
+      case .freedValueWaitsForTurn: try MemberSimulation.simulateHandovers(seed: seed)
+      case .dropsReplacedIndex, .rolloutSetsAside:
+        try MemberSimulation.simulateReplacement(seed: seed)
+      case .rewritesFillDisk: try PressureSimulation.simulateFullDisks(seed: seed)
+      case .bulkIsSilence: try PressureSimulation.simulateSlowLinks(seed: seed)
+      case .damageBlocksMerges: try PressureSimulation.simulateLostRun(seed: seed)
+      case .lateClaim: try DrainSimulation.simulate(seed: seed)
+      case .lostWakeUp: try WatchSimulation.simulate(seed: seed)
+      case .twoOwners, .staleIndexRow: try IndexSimulation.simulate(seed: seed)
+      case .cutByLogTime: try ArchiveSimulation.simulate(seed: seed)
+      case .keyHasOneName, .restartIsRefused: try RolloutSimulation.simulate(seed: seed)
+      case .lostTombstone, .runDeletedEarly, .deltaAppliedTwice, .damageIsAbsence:
+        try StorageSimulation.simulate(seed: seed)
+      default: try simulate(seed: seed)
+      }
+    }
+
+    @Test(arguments: PlantedBug.ofActors) func plantedBugIsFound(bug: PlantedBug) {
+      let known = Self.knownSeeds[bug] ?? 1
+      let signs: [PlantedBug: String] = [
+        .restartIsRefused: "refuses to start", .runDeletedEarly: "has lost a run",
+        .staleIndexRow: "another value than it has stored",
+      ]
+      for seed in [known] + (1...300).filter({ $0 != known }) {
+        do { try bug.plant { try runScenario(of: bug, seed: seed) } } catch {
+          #expect("\(error)".contains(signs[bug] ?? "Violation"))
+          return bug.reportFound(seed: seed, error)
+        }
+      }
+      Issue.record("\(bug) was not found")
+    }
+  #endif
 }

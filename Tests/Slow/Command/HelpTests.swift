@@ -6,19 +6,17 @@ import Testing
 @testable import CycladesCommandTests
 
 extension HelpTests {
-  @Test(
-    "the request timeout has two names, as a flag and in the file",
-    arguments: ["request-timeout", "patience"])
-  func requestTimeout(name: String) throws {
+  @Test("the request timeout is a flag and a setting")
+  func requestTimeout() throws {
     let scratch = try Scratch()
-    let path = try scratch.write("conf", "\(name) 2.5".utf8)
+    let path = try scratch.write("conf", "request-timeout 2.5".utf8)
     func timeout(_ flags: [String], config: String?) throws -> Double? {
       try SettingsSource(flags: ServeSettings.parse(flags), config: config)
         .settings.clients.requestTimeout
     }
-    #expect(try timeout(["--\(name)", "1.5"], config: nil) == 1.5)
+    #expect(try timeout(["--request-timeout", "1.5"], config: nil) == 1.5)
     #expect(try timeout([], config: path) == 2.5)
     #expect(try timeout(["--request-timeout", "7"], config: path) == 7)
-    #expect(try timeout(["--patience", "7"], config: path) == 7)
+    #expect(throws: (any Error).self) { try timeout(["--patience", "7"], config: path) }
   }
 }

@@ -41,7 +41,7 @@ extension SettingsFileTests {
   @Test(
     "a bad value is traced to its line", .timeLimit(.minutes(1)),
     arguments: [
-      "max-memory 1,5GB", "max-clients 10,000", "patience 4s", "patience 0", "request-timeout 0",
+      "max-memory 1,5GB", "max-clients 10,000", "request-timeout 4s", "request-timeout 0",
       "shards 3", "zone east coast",
       "io smoke", "log-level loud", "lease 5", "evict-after -1", "max-value 1GB", "listen nowhere",
       "notify-keyspace-events yes", "password-file /nonexistent", "tls-client-roots roots.pem",

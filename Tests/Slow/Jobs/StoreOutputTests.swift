@@ -253,7 +253,7 @@ struct StoreOutputTests {
 
   /// Counts words into the store with two worker processes, and looks at what is there then.
   private func countWords(
-    _ client: StoreClient, _ server: String, _ folder: URL, _ disturbances: [Disturbance]
+    _ client: StoreClient, _ server: String, _ folder: URL, _ faultInjections: [FaultInjection]
   ) async throws {
     let text = (0..<60_000).map { "w\($0 % 5000) x\n" }.joined()
     try text.write(to: folder.appending(path: "text"), atomically: true, encoding: .utf8)
@@ -261,7 +261,7 @@ struct StoreOutputTests {
       job: "wordcount", inputs: [folder.path + "/text"], output: "redis://\(server)/count:")
     job.workers = 2
     job.splitBytes = 1 << 16
-    job.disturbances = disturbances
+    job.faultInjections = faultInjections
     let launch = WorkerLaunch(program: program, arguments: ["mapreduce", "worker"])
     let jobs = JobRegistry.builtin.withStores
     let summary = try await MapReduce.withStore(job, jobs: jobs, logger: quiet) {
@@ -278,7 +278,7 @@ struct StoreOutputTests {
   func workers(killedAfter mapsDone: Int) async throws {
     try await withStore { client, server, folder in
       try await countWords(
-        client, server, folder, [Disturbance(worker: 1, mapsDone: mapsDone, signal: SIGKILL)])
+        client, server, folder, [FaultInjection(worker: 1, mapsDone: mapsDone, signal: SIGKILL)])
       #expect(try await client.send("DBSIZE").integer == 5002)
     }
   }

@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesSupport
 import CycladesTransport
 import Glibc
@@ -63,10 +64,11 @@ struct ClusterTests {
       "'\(program)' mapreduce \(wordcount(folder)) --workers 0 --overwrite "
         + "--output '\(folder.file("one"))'")
     #expect(
-      try shell("cd '\(folder.file("out"))' && cat MANIFEST part-*")
-        == shell("cd '\(folder.file("one"))' && cat MANIFEST part-*"))
+      try shell("cd '\(folder.file("out"))' && cat _MANIFEST part-*")
+        == shell("cd '\(folder.file("one"))' && cat _MANIFEST part-*"))
     #expect(
-      try shell("ls -A '\(folder.file("out"))' | grep -c -v -E '^(part-[0-9]+|MANIFEST|_SUCCESS)$'")
+      try shell(
+        "ls -A '\(folder.file("out"))' | grep -c -v -E '^(part-[0-9]+|_MANIFEST|_SUCCESS)$'")
         == Array("0\n".utf8))
     // Another job on the same workers; and compressed input, which is one task.
     _ = try shell("gzip -k '\(folder.file("text"))'")
@@ -234,8 +236,8 @@ struct ClusterTests {
     #expect(try cluster.run("cancel 123").contains("there is no running or queued job '123'"))
     let log = try waitForEnd(folder)
     #expect(log.contains("cancelled") && log.hasSuffix("exit 1\n"), "\(log)")
-    #expect(try cluster.run("status \(job)").contains("cancelled"))
-    #expect(Files.names(in: folder.file("out")) == nil)
+    #expect(try cluster.run("list \(job)").contains("cancelled"))
+    #expect(Files.entries(in: folder.file("out")) == nil)
   }
 
   @Test("jobs beyond what the workers take wait in their order, and are listed")
@@ -319,7 +321,7 @@ struct ClusterTests {
       let text = String(decoding: output, as: UTF8.self)
       #expect(text.contains("a different build") && text.hasSuffix("1\n"), "\(text)")
     }
-    #expect(Files.names(in: folder.file("out")) == nil)
+    #expect(Files.entries(in: folder.file("out")) == nil)
   }
 
   @Test("input that vanishes, or is damaged, is named")
@@ -329,7 +331,7 @@ struct ClusterTests {
     let path = try folder.write("bad.gz", Array(repeating: 7, count: 3000))
     let output = try cluster.run("wordcount --input '\(path)' --output '\(folder.file("out"))'")
     #expect(output.contains("bad.gz") && output.hasSuffix("1\n"), "\(output)")
-    #expect(Files.names(in: folder.file("out")) == nil)
+    #expect(Files.entries(in: folder.file("out")) == nil)
   }
 
   @Test("nobody there is one line and an exit code")

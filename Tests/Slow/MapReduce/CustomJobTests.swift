@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesTransport
 import Glibc
 import Logging
@@ -8,7 +9,7 @@ import Testing
 
 /// Jobs that misbehave in ways a library cannot prevent.
 let customJobs = {
-  var jobs = JobRegistry()
+  var jobs = JobRegistry.samples
   jobs.register(LineIndex.self)
   jobs.register(Floats.self)
   jobs.register(Stations.self)
@@ -170,7 +171,7 @@ struct CustomJobTests {
       configuration.workers = workers
       #expect(try parts(configuration) == expected)
     }
-    configuration.disturbances = [Disturbance(worker: 0, mapsDone: 4, signal: SIGKILL)]
+    configuration.faultInjections = [FaultInjection(worker: 0, mapsDone: 4, signal: SIGKILL)]
     let (disturbed, summary) = try run(configuration)
     #expect(disturbed == expected)
     #expect(summary.workersLost == 1)
@@ -198,7 +199,7 @@ struct CustomJobTests {
     } throws: {
       "\($0)".contains("4 workers died while running") && "\($0)".contains(folder.file("text"))
     }
-    #expect(Files.names(in: folder.path) == ["text"])
+    #expect(Files.entries(in: folder.path) == ["text"])
   }
 
   /// Runs a job over lines of which one traps: it is named, and passed over where one bad record is allowed.
@@ -218,7 +219,7 @@ struct CustomJobTests {
       "\($0)".contains("map 1 (") && "\($0)".contains("\(text) at byte \(offset): ")
         && "\($0)".contains("crashed its worker with signal")
     }
-    #expect(Files.names(in: folder.path) == ["text"])
+    #expect(Files.entries(in: folder.path) == ["text"])
     job.badRecordLimit = 1
     let summary = try await run(job)
     #expect(summary.badRecords == 1 && summary.workersLost == 1)
@@ -292,7 +293,7 @@ struct CustomJobTests {
     "a record that traps is passed over also where processes speak TLS")
   func securedCrashReport() throws {
     let folder = try TemporaryFolder()
-    let script = "\(#filePath)/../../../certificates.sh"
+    let script = "\(#filePath)/../../../System/certificates.sh"
     _ = try shell("cd '\(folder.path)' && bash \"$(realpath -m '\(script)')\" .")
     let output = try shell(
       "CYCLADES_TLS_CERTIFICATE='\(folder.file("node.pem"))' "
@@ -340,7 +341,7 @@ struct CustomJobTests {
     let lines = (0..<40_000).map { "row \($0)" }
     // One worker, so that it is certain to hold what is done again when it is gone.
     var configuration = try configuration("unstable", folder, lines, workers: 1)
-    configuration.disturbances = [Disturbance(worker: 0, mapsDone: 4, signal: SIGKILL)]
+    configuration.faultInjections = [FaultInjection(worker: 0, mapsDone: 4, signal: SIGKILL)]
     #expect {
       try run(configuration)
     } throws: { "\($0)".contains("two attempts gave different pairs") }

@@ -1,3 +1,4 @@
+import CycladesReplication
 import Testing
 
 @testable import CycladesMapReduce
@@ -80,6 +81,6 @@ struct DiskFaultTests {
     let what = fault == "write" ? "spill to" : "read back"
     #expect(output.contains("cannot \(what) '\(folder.file("out"))/.spill-"), "\(output)")
     #expect(output.contains("Input/output error") && output.hasSuffix("\n1\n"), "\(output)")
-    #expect(Files.names(in: folder.file("out")) == nil)
+    #expect(Files.entries(in: folder.file("out")) == nil)
   }
 }

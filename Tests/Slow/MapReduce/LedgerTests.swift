@@ -81,7 +81,7 @@ struct LedgerTests {
     let configuration = try configuration(folder)
     let expectedLedger = Ledger()
     let whole = try await run(configuration, expectedLedger)
-    let expected = try shell("cd '\(folder.file("out"))' && cat MANIFEST part-*")
+    let expected = try shell("cd '\(folder.file("out"))' && cat _MANIFEST part-*")
     let commands = expectedLedger.commandCount
     #expect(commands > 6)
     for limit in 1..<commands {
@@ -93,7 +93,7 @@ struct LedgerTests {
       let before = try await MapReduce.jobs(in: ledger)
       ledger.allow(.max)
       let summary = try await run(configuration, ledger)
-      #expect(try shell("cd '\(folder.file("out"))' && cat MANIFEST part-*") == expected)
+      #expect(try shell("cd '\(folder.file("out"))' && cat _MANIFEST part-*") == expected)
       #expect(summary.reduceAttempts == 3 - (before.first?.partsDone ?? 0), "limit \(limit)")
       #expect(summary.records == whole.records && summary.pairs == whole.pairs, "limit \(limit)")
       let after = try await MapReduce.jobs(in: ledger)
@@ -110,7 +110,7 @@ struct LedgerTests {
     let ledger = Ledger()
     _ = try await run(configuration, ledger)
     let output = folder.file("out")
-    let expected = try shell("cd '\(output)' && cat MANIFEST part-*")
+    let expected = try shell("cd '\(output)' && cat _MANIFEST part-*")
     // The name alone is left, or the name and the size.
     for damage in ["0", "$(stat -c %s $part)"] {
       _ = try shell("rm -r '\(output)'")
@@ -123,7 +123,7 @@ struct LedgerTests {
           + "head -c \(damage) /dev/zero >cut; mv cut $part; done")
       other.allow(.max)
       _ = try await run(configuration, other)
-      #expect(try shell("cd '\(output)' && cat MANIFEST part-*") == expected)
+      #expect(try shell("cd '\(output)' && cat _MANIFEST part-*") == expected)
     }
   }
 
@@ -133,7 +133,7 @@ struct LedgerTests {
     let configuration = try configuration(folder).with { $0.overwrites = true }
     let ledger = Ledger()
     _ = try await run(configuration, ledger)
-    let expected = try shell("cd '\(folder.file("out"))' && cat MANIFEST part-*")
+    let expected = try shell("cd '\(folder.file("out"))' && cat _MANIFEST part-*")
     // All but the last part and the end are decided.
     ledger.allow(ledger.commandCount - 2)
     await #expect(throws: MapReduceError.self) { try await run(configuration, ledger) }
@@ -142,10 +142,10 @@ struct LedgerTests {
     _ = try await blocking {
       try MapReduce.run(other, jobs: customJobs, launch: testLaunch, logger: quiet)
     }
-    #expect(try shell("cd '\(folder.file("out"))' && cat MANIFEST part-*") != expected)
+    #expect(try shell("cd '\(folder.file("out"))' && cat _MANIFEST part-*") != expected)
     ledger.allow(.max)
     _ = try await run(configuration, ledger)
-    #expect(try shell("cd '\(folder.file("out"))' && cat MANIFEST part-*") == expected)
+    #expect(try shell("cd '\(folder.file("out"))' && cat _MANIFEST part-*") == expected)
   }
 
   @Test("what another build of the program has made is no part of this one's output")
@@ -168,7 +168,7 @@ struct LedgerTests {
     }
     #expect([summary.mapAttempts, summary.reduceAttempts] == [3, 3])
     #expect(try await MapReduce.jobs(in: ledger).map(\.partsDone) == [2, 3])
-    #expect(try shell("ls -A '\(folder.file("out"))' | grep -c '^[._]'") == Array("1\n".utf8))
+    #expect(try shell("ls -A '\(folder.file("out"))' | grep -c '^[._]'") == Array("2\n".utf8))
   }
 
   @Test("a coordinator that was replaced can decide nothing more")
@@ -394,7 +394,7 @@ struct LedgerTests {
       cluster: "ledger", node: NodeID(1),
       peers: [NodeID(1): try SocketAddress(parsing: "127.0.0.1:0")],
       directory: folder.file("ledger"))
-    replica.limits.patienceNanoseconds = 10_000_000_000
+    replica.limits.timeoutNanoseconds = 10_000_000_000
     var ledger = try await Replica.start(replica, logger: quiet) { JobLedger() }
     _ = try await run(configuration, ledger)
     await ledger.stop()

@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesTransport
 import Glibc
 import Testing
@@ -20,7 +21,7 @@ struct LimitTests {
     #expect {
       try MapReduce.run(job, jobs: jobs, logger: quiet)
     } throws: { "\($0)".contains("\(input) at byte 6: a record is larger than") }
-    #expect(Files.names(in: folder.path) == ["huge"])
+    #expect(Files.entries(in: folder.path) == ["huge"])
   }
 
   @Test("a value above the limit of one pair is refused by name")

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesReplication
 import Glibc
 import Testing
 
@@ -76,7 +77,7 @@ private struct Uncommented: SortingJob {
 @Suite("Order, partitions and memory", .timeLimit(.minutes(5)))
 struct OrderTests {
   private let jobs = {
-    var jobs = JobRegistry.builtin
+    var jobs = JobRegistry.samples
     jobs.register(Chosen.self)
     jobs.register(Totals.self)
     jobs.register(Uncommented.self)
@@ -219,7 +220,6 @@ struct OrderTests {
     for (job, parameters) in [
       ("groupby", "\"by\":[\(field)],\"number\":\(field)"),
       ("topk", "\"count\":1,\"group\":\(field),\"number\":\(field),\"separator\":\",\""),
-      ("join", "\"field\":\(field)"),
     ] {
       var configuration = try configuration(job, folder, lines)
       configuration.arguments = ["{\(parameters)}"]
@@ -307,7 +307,7 @@ struct OrderTests {
     let summaries = try MapReduce.run(chain: [first, second], jobs: jobs, logger: quiet)
     #expect(summaries.map(\.outputRecords) == [3, 3])
     #expect(try MapReduce.lines(of: folder.file("last")) == ["a\t2", "b\t3", "c\t1"])
-    #expect(Files.names(in: folder.path) == ["last", "text"])
+    #expect(Files.entries(in: folder.path) == ["last", "text"])
   }
 
   @Test("a trace of all tasks is JSON")

@@ -1,3 +1,4 @@
+import CycladesReplication
 import Glibc
 import Synchronization
 import Testing
@@ -34,7 +35,7 @@ struct Witness: ReducingJob {
   }
 
   static func count(_ phase: String, in folder: String) -> Int {
-    Files.names(in: folder)?.count { $0.hasPrefix(phase) } ?? 0
+    Files.entries(in: folder)?.count { $0.hasPrefix(phase) } ?? 0
   }
 
   mutating func map(_ line: RawSpan, into output: inout Emitter<ByteString, Int>) {
@@ -121,7 +122,7 @@ struct ParallelTests {
         cancellation: cancellation
       ) { if phase.isReached($0) { cancellation.cancel() } }
     } throws: { ($0 as? MapReduceError)?.code == .cancelled }
-    #expect(cancellation.isCancelled && Files.names(in: folder.path) == ["in", "seen"])
+    #expect(cancellation.isCancelled && Files.entries(in: folder.path) == ["in", "seen"])
   }
 
   @Test("a job on threads is cancelled even at its last report", arguments: [1, 2])
@@ -134,7 +135,7 @@ struct ParallelTests {
       try MapReduce.run(configuration, jobs: customJobs, logger: quiet, cancellation: cancellation)
       { if $0.reducesDone == $0.reduces { cancellation.cancel() } }
     } throws: { ($0 as? MapReduceError)?.code == .cancelled }
-    #expect(Files.names(in: folder.path) == ["in", "seen"])
+    #expect(Files.entries(in: folder.path) == ["in", "seen"])
   }
 
   @Test("a task waits for a job, and its cancellation is the job's")

@@ -50,18 +50,18 @@ struct RandomJobTests {
     configuration.overwrites = true
     func output(_ change: (inout JobConfiguration) -> Void) throws -> [UInt8] {
       _ = try MapReduce.run(
-        configuration.with(change), jobs: .builtin,
-        launch: WorkerLaunch(program: program, arguments: ["mapreduce", "worker"]), logger: quiet)
-      return try shell("cd '\(folder.file("out"))' && cat MANIFEST part-*")
+        configuration.with(change), jobs: .samples,
+        launch: testLaunch, logger: quiet)
+      return try shell("cd '\(folder.file("out"))' && cat _MANIFEST part-*")
     }
     let expected = try output { _ in }
     #expect(try output { $0.threads = 3 } == expected, "\(job), threads")
     #expect(try output { $0.workers = 2 } == expected, "\(job), workers")
-    let planned = try PlannedJob(configuration, jobs: .builtin, memoryBytes: 4 << 20)
+    let planned = try PlannedJob(configuration, jobs: .samples, memoryBytes: 4 << 20)
     let small = try OutputFolder(claiming: folder.file("small"), job: job, overwrites: true)
     _ = try LocalRunner(planned, into: small, cancellation: JobCancellation()).run { _ in }
     #expect(
-      try shell("cd '\(folder.file("small"))' && cat MANIFEST part-*") == expected,
+      try shell("cd '\(folder.file("small"))' && cat _MANIFEST part-*") == expected,
       "\(job), memory")
   }
 
@@ -74,7 +74,7 @@ struct RandomJobTests {
     var job = JobConfiguration(
       job: "index", inputs: [folder.path + "/f*"], output: folder.file("out"))
     job.splitBytes = 1 << 16
-    _ = try MapReduce.run(job, jobs: .builtin, logger: quiet)
+    _ = try MapReduce.run(job, jobs: .samples, logger: quiet)
     let lines = try MapReduce.lines(of: job.output)
     #expect(lines.count == 1 + 3 + 8)
     func files(_ numbers: [Int]) -> String {

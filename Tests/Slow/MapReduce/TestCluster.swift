@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesSupport
 import CycladesTransport
 import Glibc

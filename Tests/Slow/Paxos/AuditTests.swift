@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesTesting
+import CycladesGroupSimulator
 import Testing
 
 @testable import CycladesPaxosTests
@@ -9,7 +9,8 @@ extension AuditTests {
   func isExercised() {
     var begunAnew = 0
     for seed in 1...30 as ClosedRange<UInt64> {
-      let report = Simulation(seed: seed, options: SimulationOptions(scenario: .divergence)).run()
+      let report = GroupSimulation(seed: seed, options: SimulationOptions(scenario: .divergence))
+        .run()
       #expect(report.failure == nil, "\(report)")
       begunAnew += report.statistics.begunAnew
     }

@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesTesting
+import CycladesGroupSimulator
 import Testing
 
 @testable import CycladesPaxosTests
@@ -9,7 +9,7 @@ extension DamageTests {
   func isExercised() {
     var damaged = 0
     for seed in 1...30 as ClosedRange<UInt64> {
-      let report = Simulation(
+      let report = GroupSimulation(
         seed: seed, options: SimulationOptions(scenario: .disks, nodes: 3...5)
       ).run()
       #expect(report.failure == nil, "\(report)")

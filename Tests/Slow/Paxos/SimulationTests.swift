@@ -1,6 +1,6 @@
 import CycladesPaxos
-import CycladesTesting
-import CycladesSimulator
+import CycladesGroupSimulator
+import CycladesPlanted
 import Testing
 
 @testable import CycladesPaxosTests
@@ -12,7 +12,7 @@ import Testing
     let count: UInt64 = scenario == .swarm ? 80 : scenario == .leases ? 4 : 6
     var kinds: UInt64 = 0
     for seed in 1...count {
-      let report = Simulation(seed: seed, options: SimulationOptions(scenario: scenario)).run()
+      let report = GroupSimulation(seed: seed, options: SimulationOptions(scenario: scenario)).run()
       #expect(report.failure == nil, "\(report)")
       #expect(report.statistics.undecided == 0)
       kinds |= report.statistics.deliveredKinds
@@ -26,7 +26,7 @@ import Testing
     "slow links recover, where copies of entries and of promises once piled up",
     arguments: [489, 1720, 4996, 9845] as [UInt64])
   func slowLinks(seed: UInt64) {
-    let report = Simulation(seed: seed, options: SimulationOptions(scenario: .large)).run()
+    let report = GroupSimulation(seed: seed, options: SimulationOptions(scenario: .large)).run()
     #expect(report.failure == nil, "\(report)")
   }
 
@@ -34,7 +34,7 @@ import Testing
   func calm() {
     for seed in 1...10 as ClosedRange<UInt64> {
       let options = SimulationOptions(scenario: .calm, nodes: 3...3, operations: 200)
-      let report = Simulation(seed: seed, options: options).run()
+      let report = GroupSimulation(seed: seed, options: options).run()
       #expect(report.failure == nil, "\(report)")
       #expect(report.statistics.acknowledged >= 100)
       #expect(report.statistics.leaders <= 2, "the second one after the end of the safety phase")
@@ -45,10 +45,10 @@ import Testing
   func determinism() {
     var hashes: Set<UInt64> = []
     for seed in 1...12 as ClosedRange<UInt64> {
-      let first = Simulation(seed: seed).run()
+      let first = GroupSimulation(seed: seed).run()
       var traced = SimulationOptions()
       traced.isTracing = true
-      let second = Simulation(seed: seed, options: traced).run()
+      let second = GroupSimulation(seed: seed, options: traced).run()
       #expect(first.traceHash == second.traceHash)
       #expect(first.statistics == second.statistics)
       #expect(!second.trace.isEmpty)
@@ -57,35 +57,40 @@ import Testing
     #expect(hashes.count == 12)
   }
 
-  // `make bugs` looks for all.
-  @Test(
-    "a planted bug is found within a hundred seeds",
-    arguments: PlantedBug.all.filter { !$0.isRare }.prefix(6))
-  func plantedBugs(bug: PlantedBug) throws {
-    var options = SimulationOptions()
-    options.bug = bug
-    options.scenario = bug.scenario
-    let report = (1...100).lazy
-      .map { Simulation(seed: $0, options: options).run() }
-      .first { $0.failure != nil }
-    let found = try #require(report, "not found")
-    #expect(!found.trace.isEmpty, "a failure comes with its trace")
-  }
+  #if PLANTED_BUGS
+    @Test(
+      "a planted bug is found within a hundred seeds",
+      arguments: [
+        PlantedBug.acknowledgeBeforeDurable, .forgetPromise, .ignorePromise, .decideByMinority,
+        .readUnconfirmed, .decideAnyBallot,
+      ])
+    func plantedBugIsFound(bug: PlantedBug) throws {
+      let options = SimulationOptions(scenario: bug.scenario)
+      let report = bug.plant {
+        (1...100).lazy.map { GroupSimulation(seed: $0, options: options).run() }.first {
+          $0.failure != nil
+        }
+      }
+      let found = try #require(report, "not found")
+      #expect(!found.trace.isEmpty, "a failure comes with its trace")
+    }
 
-  @Test("a failing run is shrunk to fewer faults, and its schedule repeats the failure")
-  func shrinking() throws {
-    var options = SimulationOptions()
-    options.bug = PlantedBug.all.first { $0.description == "accepted values dropped" }
-    let failing = try #require(
-      (1...200).lazy.map { Simulation(seed: $0, options: options) }
-        .first { $0.run().failure != nil && $0.run().statistics.faults > 3 })
-    let whole = failing.run()
-    let (schedule, report) = try #require(failing.shrink())
-    #expect(report.failure?.kind == whole.failure?.kind)
-    #expect(!schedule.skipped.isEmpty || schedule.operations < options.operations)
-    let read = try #require(Schedule(schedule.description))
-    #expect(read == schedule)
-    #expect(read.simulation(options).run().traceHash == report.traceHash)
-    #expect(Schedule("seed 1\nscenario nowhere\noperations 1\nwithout\n") == nil)
-  }
+    @Test("a failing run is shrunk to fewer faults, and its schedule repeats the failure")
+    func plantedBugIsShrunk() throws { try PlantedBug.dropAccepted.plant(shrink) }
+
+    private func shrink() throws {
+      let options = SimulationOptions()
+      let failing = try #require(
+        (1...200).lazy.map { GroupSimulation(seed: $0, options: options) }
+          .first { $0.run().failure != nil && $0.run().statistics.faults > 3 })
+      let whole = failing.run()
+      let (schedule, report) = try #require(failing.shrink())
+      #expect(report.failure?.kind == whole.failure?.kind)
+      #expect(!schedule.skipped.isEmpty || schedule.operations < options.operations)
+      let read = try #require(Schedule(schedule.description))
+      #expect(read == schedule)
+      #expect(read.simulation(options).run().traceHash == report.traceHash)
+      #expect(Schedule("seed 1\nscenario nowhere\noperations 1\nwithout\n") == nil)
+    }
+  #endif
 }

@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesTesting
+import CycladesGroupSimulator
 import Testing
 
 @testable import CycladesPaxosTests
@@ -10,7 +10,7 @@ extension SnapshotTests {
     var installs = 0
     var changes = 0
     for seed in 1...50 as ClosedRange<UInt64> {
-      let report = Simulation(seed: seed, options: SimulationOptions(nodes: 3...5)).run()
+      let report = GroupSimulation(seed: seed, options: SimulationOptions(nodes: 3...5)).run()
       #expect(report.failure == nil, "\(report)")
       installs += report.statistics.installs
       changes += report.statistics.sourceChanges

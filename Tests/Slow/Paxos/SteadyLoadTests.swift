@@ -1,6 +1,6 @@
 import CycladesPaxos
-import CycladesTesting
-import CycladesSimulator
+import CycladesGroupSimulator
+import CycladesPlanted
 import Testing
 
 @testable import CycladesPaxosTests
@@ -43,11 +43,10 @@ import Testing
     _ = try node.propose(members: wanted)
   }
 
-  private func run(_ seed: UInt64, _ scenario: Scenario, bug: Mutation = []) -> SimulationReport {
+  private func run(_ seed: UInt64, _ scenario: Scenario) -> SimulationReport {
     var options = SimulationOptions(scenario: scenario, duration: 1_500_000_000)
     options.isSteady = true
-    options.bug = PlantedBug.all.first { !bug.isEmpty && $0.core == bug }
-    return Simulation(seed: seed, options: options).run()
+    return GroupSimulation(seed: seed, options: options).run()
   }
 
   @Test(
@@ -62,10 +61,13 @@ import Testing
   @Test("damage that a snapshot overwrites is not reported as undetected")
   func overwrittenDamage() { #expect(run(146, .turnover).failure == nil) }
 
-  @Test("an audit that begins before the last verdict is sent is a bug that the simulator finds")
-  func plantedBug() {
-    #expect((1...5).contains { run($0, .calm, bug: .auditBeforeVerdict).failure != nil })
-  }
+  #if PLANTED_BUGS
+    @Test("an audit that begins before the last verdict is sent is a bug that the simulator finds")
+    func plantedBugIsFound() {
+      #expect(
+        PlantedBug.auditBeforeVerdict.plant { (1...5).contains { run($0, .calm).failure != nil } })
+    }
+  #endif
 
   @Test("a schedule says that clients never pause")
   func schedule() throws {

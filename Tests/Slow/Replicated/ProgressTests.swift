@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesReplication
 import CycladesState
 import FoundationEssentials
@@ -16,17 +17,18 @@ import Testing
     }
   }
 
-  @Test(
-    arguments: zip(
-      HostBug.ofApps + [.keepsSilentLinks],
-      ["a second cluster", "all calls end"]))
-  func plantedBugIsFound(bug: HostBug, symptom: String) {
-    for seed: UInt64 in 1...300 {
-      do { try ProgressRun(seed: seed, plantedBug: bug).run() } catch {
-        #expect("\(error)".contains(symptom))
-        return print("\(bug): found by seed \(seed), \(error)")
+  #if PLANTED_BUGS
+    @Test(arguments: [
+      (PlantedBug.foundsWithoutAsking, "a second cluster"), (.keepsSilentLinks, "all calls end"),
+    ])
+    func plantedBugIsFound(bug: PlantedBug, symptom: String) {
+      for seed: UInt64 in 1...300 {
+        do { try bug.plant { try ProgressRun(seed: seed).run() } } catch {
+          #expect("\(error)".contains(symptom))
+          return bug.reportFound(seed: seed, error)
+        }
       }
+      Issue.record("\(bug) was not found")
     }
-    Issue.record("\(bug) was not found")
-  }
+  #endif
 }

@@ -16,13 +16,13 @@ struct ShardChaos {
   private var down: [NodeID] = []
   private var blocked: [(NodeID, NodeID)] = []
 
-  init(seed: UInt64, shardsMax: Int = 8, plantedBug: HostBug? = nil) throws {
+  init(seed: UInt64, shardsMax: Int = 8) throws {
     var random = SplitMix(seed: ~seed)
     let factor = [1, 2, 3, 3, 3].randomElement(using: &random)!
     members = (1...[1, 2, 3, 3, 3, 4, 4, 6].randomElement(using: &random)!).map { NodeID($0) }
     cluster = try ShardWorld(
       seed: seed, shards: .random(in: 1...shardsMax, using: &random), replicationFactor: factor,
-      founders: members, plantedBug: plantedBug,
+      founders: members,
       // Short enough that the faults below get nodes evicted.
       evictionGrace: seed % 3 == 0 ? .milliseconds(500) : nil)
     expected = cluster.placement(on: members)

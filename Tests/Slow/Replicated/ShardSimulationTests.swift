@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesReplication
 import CycladesState
 import Foundation
@@ -177,15 +178,19 @@ struct ShardSimulationNightlyTests {
     print("\(Self.seeds.count) seeds, \(commands) commands applied")
   }
 
-  @Test(arguments: HostBug.ofSharded) func plantedBugIsFound(bug: HostBug) throws {
-    for seed: UInt64 in 1...30 {
-      do {
-        var chaos = try ShardChaos(seed: seed, plantedBug: bug)
-        _ = try chaos.run(changes: 4)
-      } catch let violation as ShardWorld.Violation {
-        return print("\(bug): found by seed \(seed), \(violation)")
+  #if PLANTED_BUGS
+    @Test(arguments: PlantedBug.ofSharded) func plantedBugIsFound(bug: PlantedBug) throws {
+      for seed: UInt64 in 1...30 {
+        do {
+          try bug.plant {
+            var chaos = try ShardChaos(seed: seed)
+            _ = try chaos.run(changes: 4)
+          }
+        } catch let violation as ShardWorld.Violation {
+          return bug.reportFound(seed: seed, violation)
+        }
       }
+      Issue.record("\(bug) was not found")
     }
-    Issue.record("\(bug) was not found")
-  }
+  #endif
 }

@@ -17,7 +17,7 @@ private struct Counter: ReplicatedState, Codable {
     let folder = nodes.folder
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     let script = URL(filePath: #filePath).deletingLastPathComponent().appending(
-      path: "../../certificates.sh")
+      path: "../../System/certificates.sh")
     try Process.run(script, arguments: [folder]).waitUntilExit()
     func configuration(_ node: NodeID, _ name: String? = "node") throws -> ReplicatedConfiguration {
       var configuration = nodes[node]

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 import Foundation
 import Testing
@@ -27,8 +28,8 @@ private final class MemberFaults {
   private(set) var outcomes: [ReplicationError.Code?] = []
   var terms: Int { tokens.count }
 
-  init(seed: UInt64, plantedBug: HostBug? = nil) throws {
-    world = try ReplicaWorld(seed: seed, plantedBug: plantedBug)
+  init(seed: UInt64) throws {
+    world = try ReplicaWorld(seed: seed)
     random = SplitMix(seed: seed)
     world.observer = { [unowned self] in observe($0) }
   }
@@ -161,12 +162,14 @@ private final class MemberFaults {
     print("\(terms) terms; changes done, not done, unknown: \(counts)")
   }
 
-  @Test(arguments: HostBug.ofMemberChanges) func plantedBugIsFound(bug: HostBug) throws {
-    for seed: UInt64 in 1...300 {
-      if let violation = try MemberFaults(seed: seed, plantedBug: bug).run().first {
-        return print("\(bug): found by seed \(seed), \(violation)")
+  #if PLANTED_BUGS
+    @Test(arguments: PlantedBug.ofMemberChanges) func plantedBugIsFound(bug: PlantedBug) throws {
+      for seed: UInt64 in 1...300 {
+        if let violation = try bug.plant({ try MemberFaults(seed: seed).run().first }) {
+          return bug.reportFound(seed: seed, violation)
+        }
       }
+      Issue.record("\(bug) was not found")
     }
-    Issue.record("\(bug) was not found")
-  }
+  #endif
 }

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesSimulator
 import Foundation
 import Testing
@@ -70,16 +71,22 @@ struct NodeSimulationTests {
     #expect(report.statistics.detection != nil)
   }
 
-  @Test("disks that lie about what is durable are found out")
-  func lyingDisks() throws {
-    var options = options()
-    options.disksLie = true
-    options.newcomers = 0
-    let isFound = try (1...40).contains { (seed: UInt64) in
-      try NodeSimulation(seed: seed, options: options).run().failure != nil
+  #if PLANTED_BUGS
+    @Test("disks that lie about what is durable are found out")
+    func plantedBugIsFound() throws {
+      var options = options()
+      options.newcomers = 0
+      for seed: UInt64 in 1...40 {
+        let report = try PlantedBug.disksLie.plant {
+          try NodeSimulation(seed: seed, options: options).run()
+        }
+        if let failure = report.failure {
+          return PlantedBug.disksLie.reportFound(seed: seed, failure)
+        }
+      }
+      Issue.record("no seed found it")
     }
-    #expect(isFound)
-  }
+  #endif
 
   // Of a node that was killed, clients' connections kept the node, and it them: thousands of seeds
   // in one process ran out of memory.

@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesState
 import Foundation
 import Testing
@@ -109,16 +110,17 @@ struct StateCheckNightlyTests {
     try expectFound(bug, as: .nondeterminism, saying: "not deterministic", stepsMax: 100)
   }
 
-  @Test("commands that lying disks lose are blamed on the cluster")
-  func lyingDisks() throws {
-    var check = StateCheck(
-      initial: BuggyBank(bug: .none), commandsPerSeed: 40, command: { $1.command(&$0) },
-      invariant: { $0.isBalanced })
-    check.disksLie = true
-    let report = check.run(1...200)
-    let failure = try #require(report.failure)
-    #expect(failure.kind == .replication && failure.steps.count < 20, "\(report)")
-  }
+  #if PLANTED_BUGS
+    @Test("commands that lying disks lose are blamed on the cluster")
+    func plantedBugIsFound() throws {
+      let check = StateCheck(
+        initial: BuggyBank(bug: .none), commandsPerSeed: 40, command: { $1.command(&$0) },
+        invariant: { $0.isBalanced })
+      let report = PlantedBug.disksLie.plant { check.run(1...200) }
+      let failure = try #require(report.failure)
+      #expect(failure.kind == .replication && failure.steps.count < 20, "\(report)")
+    }
+  #endif
 
   @Test("a trap names its seed and command")
   func trap() async {

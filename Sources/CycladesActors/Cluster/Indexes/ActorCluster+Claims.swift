@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesReplication
 import CycladesState
 
@@ -83,7 +84,7 @@ extension ActorCluster {
     let inquiry = ClaimInquiry(owner: owner.path, entry: entry)
     let shard = owner.key.shard(among: options.shards)
     var verdict = ClaimInquiry.Verdict.unknown
-    let needsTurn = !turn.usesLatestFormats || options.plantedBug == .freedValueWaitsForTurn
+    let needsTurn = !turn.usesLatestFormats || planted("freedValueWaitsForTurn")
     if !needsTurn {
       let request = Request(actor: .shard(shard), invocation: try inquiry.invocation())
       verdict = try await submit(request, to: shard).decoded()
@@ -93,7 +94,7 @@ extension ActorCluster {
         droppingUnknownFields: true)
       if !page.rows.isEmpty { verdict = .held }
     }
-    if options.plantedBug == .twoOwners, verdict != .held { return .free }
+    if planted("twoOwners"), verdict != .held { return .free }
     guard verdict == .unknown else { return verdict }
     let answer =
       needsTurn

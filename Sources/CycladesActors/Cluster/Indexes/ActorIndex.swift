@@ -1,3 +1,4 @@
+import CycladesPlanted
 import CycladesState
 
 /// An ``ActorIndex`` of any values, for ``ActorSettings/indexes``.
@@ -98,10 +99,10 @@ struct IndexDefinitions<Actor: DurableActor>: Sendable {
   private static var countMax: Int { 32 }
   private static var stringBytesMax: Int { 1024 }
 
-  init(keepsReplaced: Bool) {
+  init() {
     var declared = DeclaredSettings(Actor.self).indexes
     var position = 0
-    while keepsReplaced, position < declared.count {
+    while !planted("dropsReplacedIndex"), position < declared.count {
       if let old = (declared[position] as? any DefinedIndex)?.replaced,
         case let id = (old as? any DefinedIndex)?.id,
         !declared.contains(where: { ($0 as? any DefinedIndex)?.id == id })

@@ -1,4 +1,5 @@
 import CycladesOperations
+import CycladesPlanted
 import CycladesReplicated
 import CycladesState
 import CycladesTransport
@@ -119,7 +120,7 @@ final class ReleaseCheck: Sendable {
   /// One that has run here may start again whatever a later one has stored, so that it can be rolled back.
   func admit(in directory: String) async throws(ReplicationError) {
     let record = try ReleaseRecord(in: directory, reader.types, options)
-    let hasRun = options.plantedBug == .restartIsRefused ? false : record.hasRun
+    let hasRun = planted("restartIsRefused") ? false : record.hasRun
     var byteCounts: [String: Int] = [:]
     // A node that has stopped meanwhile must not record a release whose sample it has not read.
     guard let replicas = await replicas() else { return }

@@ -27,9 +27,9 @@ struct ReplicaScan: Sendable {
     var rows: StateCursor?
     var isFinished = false
 
-    var readsRuns: Bool { replica.cold != nil && !skipsRuns }
+    var readsRuns: Bool { replica.format == .runs && !skipsRuns }
 
-    var blocks: Bool { readsRuns || replica.cold != nil && !indexes.isEmpty }
+    var blocks: Bool { readsRuns || replica.format == .runs && !indexes.isEmpty }
 
     mutating func next(keyBytes: Int) throws -> [Row] {
       try nextStates(keyBytes: keyBytes).map { key, state in

@@ -61,7 +61,7 @@ struct ConfigurationFile {
       let location = "\(path), line \(index + 1)"
       do throws(CommandFailure) {
         let word = line.prefix { !$0.isWhitespace && $0 != "=" }
-        let name = ServeSettings.aliases[word.lowercased()] ?? word.lowercased()
+        let name = word.lowercased()
         let rest = line[word.endIndex...]
         guard names.contains(name) else { throw Self.unknown(word, among: names) }
         guard name == "keep-together" || !settings.contains(where: { $0.name == name }) else {

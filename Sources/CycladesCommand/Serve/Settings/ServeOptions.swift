@@ -176,7 +176,6 @@ struct ClientOptions: ParsableArguments {
   var maxClients: Int?
 
   @Option(
-    name: [.long, .customLong("patience")],
     help: ArgumentHelp(
       """
       How long a command waits for its shard before it fails with CLUSTERDOWN or UNKNOWNOUTCOME. \

@@ -34,9 +34,6 @@ struct ServeSettings: ParsableArguments {
     "reactors", "lease", "leaders", "pipeline-order", "io",
   ])
 
-  /// Other accepted names of settings, and the names that they stand for.
-  static let aliases = ["patience": "request-timeout"]
-
   /// Fills in the settings that no flag has set; returns whether it changed any.
   @discardableResult
   mutating func fill(from file: ServeSettings) -> Bool {
@@ -315,7 +312,7 @@ struct ServeSettings: ParsableArguments {
       guard (0.1...3600).contains(requestTimeout) else {
         throw ValidationError("--request-timeout must be from 0.1 to 3600 seconds")
       }
-      configuration.patience = .seconds(requestTimeout)
+      configuration.timeout = .seconds(requestTimeout)
     }
     if let reactors = tuning.reactors { configuration.reactors = reactors }
     if membership.shards == .auto {

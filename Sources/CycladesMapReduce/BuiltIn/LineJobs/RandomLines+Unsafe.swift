@@ -1,18 +1,19 @@
 internal import CycladesPaxos
+internal import CycladesReplication
 import Glibc
 
 /// Generates 100-byte lines for sort benchmarks: a random key of 10 printable bytes, the line
 /// number, and padding.
 ///
 /// The records resemble those of gensort but are not identical.
-public struct RandomLines {
+package struct RandomLines {
   private var random: SplitMix
 
   /// The same seed gives the same lines.
-  public init(seed: UInt64) { random = SplitMix(seed: seed) }
+  package init(seed: UInt64) { random = SplitMix(seed: seed) }
 
   /// Writes `count` lines to a file, replacing it.
-  public func write(_ count: Int, to path: String) throws {
+  package func write(_ count: Int, to path: String) throws {
     var generator = self
     let file = unsafe open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o666)
     guard file >= 0 else { throw Files.failed(.output, "write", path) }

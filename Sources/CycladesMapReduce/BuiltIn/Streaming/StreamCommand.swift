@@ -1,4 +1,5 @@
 internal import CycladesReplication
+internal import CycladesTransport
 import Glibc
 
 /// One run of a mapper, combiner or reducer, by the contract of Hadoop Streaming.
@@ -81,7 +82,7 @@ final class StreamCommand {
       try body(line.extracting(first: tab), line.extracting(droppingFirst: tab))
     }
     guard termination != nil, process.endsInput else { return true }
-    try? writeAll(Array(log.map { $0 + "\n" }.joined().utf8), to: STDERR_FILENO)
+    _ = writeAll(Array(log.map { $0 + "\n" }.joined().utf8), to: STDERR_FILENO)
     return false
   }
 

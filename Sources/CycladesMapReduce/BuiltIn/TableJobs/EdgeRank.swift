@@ -1,8 +1,8 @@
 internal import CycladesReplication
 
 extension JobStages {
-  /// Whether the input begins with lines of "page TAB rank TAB links", which `PageRank` reads.
-  package func hasRankedLines() throws -> Bool {
+  /// Whether the input may be lines of "page TAB rank TAB links", whose second column is no page.
+  package func mayHaveRanks() throws -> Bool {
     let split = InputSplit(segments: try InputFiles.find(final.inputs).map(\.segment))
     let members = SplitMembers(split, InputAccess(encoding: final.encoding, readsTables: true))
     while let member = try members.next() {
@@ -16,7 +16,7 @@ extension JobStages {
       let hasHeader = first.count > 1 && Double(first[1].text) == nil
       return (!hasHeader || final.badRecordLimit > 0) && lines.contains { $0.count > 2 }
     }
-    return true
+    return false
   }
 
   /// `pagerank` on an edge list. The ranks add up to 1: a page without links passes its rank to

@@ -1,3 +1,5 @@
+import CycladesReplication
+
 /// Runs the jobs of an iterative command, and removes their intermediate output.
 package final class JobStages {
   /// The user's input, output and settings, with standard input as a file that can be read again.

@@ -39,7 +39,7 @@ import Glibc
 
   init(_ plan: JoinPlan, _ setup: JobSetup) {
     let rows = setup.writer(plan.columns.joined().map(\.output))
-    lines = rows.isParquet ? nil : JoinLineWriter(plan, rows)
+    lines = rows.omitsKeys ? nil : JoinLineWriter(plan, rows)
     let left = plan.tables[0]
     undeclaredKeys = plan.keyTypes.indices.filter { plan.keyTypes[$0] == .text }.map { key in
       plan.tables.contains { $0.types[$0.columns[key]] != nil } ? nil : left.columns[key]

@@ -1,3 +1,5 @@
+import CycladesSupport
+
 /// The parameters of a built-in job that has flags.
 package protocol JobStep: Codable, Sendable {
   static var name: String { get }

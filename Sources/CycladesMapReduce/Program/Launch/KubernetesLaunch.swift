@@ -1,3 +1,4 @@
+internal import CycladesSupport
 internal import Glibc
 internal import FoundationEssentials
 
@@ -122,7 +123,11 @@ final class KubernetesLaunch {
   private func show(_ log: String) {
     let lines = log.split(separator: "\n").map(String.init)
     for line in lines.dropFirst(lines.starts(with: shown) ? shown.count : 0) {
-      if line.hasPrefix("{\"job\":") { print(line) } else { note(line) }
+      if line.hasPrefix("{"), line.contains("\"outputRecords\":") {
+        print(line)
+      } else {
+        note(line)
+      }
     }
     if !lines.isEmpty { shown = lines }
   }
@@ -131,7 +136,7 @@ final class KubernetesLaunch {
     _ arguments: [String], _ input: KubernetesObjects.Object? = nil
   ) throws -> String {
     let process = try PipedProcess(kubectl + arguments)
-    if let input { process.input = Array(try JSONEncoder().encode(JSONTree(value: input))) }
+    if let input { process.input = Array(try JSON.encode(JSONTree(value: input)).utf8) }
     process.endsInput = true
     let deadline = ContinuousClock.now + .seconds(60)
     while process.termination == nil, .now < deadline {

@@ -1,3 +1,4 @@
+internal import Dispatch
 internal import Glibc
 internal import CycladesTransport
 internal import Synchronization
@@ -48,16 +49,16 @@ final class SlurmLaunch: @unchecked Sendable {
       ?? SocketAddress(host: cluster.nodes[0].host.contains(":") ? "::" : "0.0.0.0", port: 0)
     srun.input += Array("\(cluster.nodes[0])\n".utf8)
 
-    let watched = Latch()
+    let watched = DispatchSemaphore(value: 0)
     let isWatching = startThread(name: "srun") { [self] in
       while !isDone.load(ordering: .relaxed), pump() {}
       if srun.termination != nil { cancellation.cancel() }
-      watched.open()
+      watched.signal()
     }
     guard isWatching else { throw MapReduceError.noThread }
     let result = Result { try body(cluster) }
     isDone.store(true, ordering: .relaxed)
-    while !watched.wait(milliseconds: 1000) {}
+    watched.wait()
     if case .failure = result, srun.termination != nil { throw ended }
     return try result.get()
   }

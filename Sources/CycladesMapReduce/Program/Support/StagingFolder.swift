@@ -1,3 +1,4 @@
+import CycladesReplication
 package import FoundationEssentials
 
 /// A temporary folder for copies of a store's keys.

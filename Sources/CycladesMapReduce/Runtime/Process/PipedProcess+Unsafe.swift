@@ -1,4 +1,5 @@
 internal import CCycladesShuffle
+internal import CycladesTransport
 import Glibc
 
 /// A child process with pipes for its standard streams. Its process group ends with this object.
@@ -32,7 +33,8 @@ package final class PipedProcess {
         streams: [pipes[0][0], pipes[1][1], pipes[2][1]])
     } catch {
       for end in pipes.joined() { close(end) }
-      throw MapReduceError(.worker, "cannot start '\(arguments[0])': \(Files.reason(error.code))")
+      throw MapReduceError(
+        .worker, "cannot start '\(arguments[0])': \(systemErrorText(error.code))")
     }
     (inputReader, ends) = (pipes[0][0], [pipes[0][1], pipes[1][0], pipes[2][0]])
     for pipe in pipes[1...] { close(pipe[1]) }

@@ -1,3 +1,5 @@
+import CycladesReplication
+import CycladesTransport
 import Glibc
 
 /// Starts worker processes, and tells a process whether it is one.
@@ -12,7 +14,7 @@ enum WorkerProcess {
         variables: [variable: bootstrap.text])
     } catch {
       throw MapReduceError(
-        .worker, "cannot start a worker from '\(launch.program)': \(Files.reason(error.code))")
+        .worker, "cannot start a worker from '\(launch.program)': \(systemErrorText(error.code))")
     }
   }
 

@@ -31,7 +31,7 @@
     guard reader.cells.row.layout.isJSON else {
       return KeyedDecodingContainer(NamedColumns(row: self))
     }
-    return try TreeDecoder(tree: reader.cells.tree, node: reader.cells.wholeRow())
+    return try ValueTreeDecoder(tree: reader.cells.tree, node: reader.cells.wholeRow())
       .container(keyedBy: type)
   }
 
@@ -159,7 +159,7 @@ struct CellDecoder: Decoder, WideSingleValueDecoding {
   let cells: CellReader
   let cell: Int
 
-  var codingPath: [any CodingKey] { [PathKey(stringValue: cells.row.names[cell])] }
+  var codingPath: [any CodingKey] { [ValueTreeKey(stringValue: cells.row.names[cell])] }
   var userInfo: [CodingUserInfoKey: Any] { [:] }
 
   private func reading<Value>(_ type: Any.Type, _ body: () throws -> Value) throws -> Value {
@@ -169,12 +169,12 @@ struct CellDecoder: Decoder, WideSingleValueDecoding {
   }
 
   func container<Key>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
-    try TreeDecoder(tree: cells.tree, node: reading(type) { try cells.node(cell) })
+    try ValueTreeDecoder(tree: cells.tree, node: reading(type) { try cells.node(cell) })
       .container(keyedBy: type)
   }
 
   func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-    try TreeDecoder(tree: cells.tree, node: reading([Any].self) { try cells.node(cell) })
+    try ValueTreeDecoder(tree: cells.tree, node: reading([Any].self) { try cells.node(cell) })
       .unkeyedContainer()
   }
 

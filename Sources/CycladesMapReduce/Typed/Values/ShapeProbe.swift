@@ -79,7 +79,7 @@ extension ShapeProbe: Decoder, WideSingleValueDecoding {
     let tree = ValueTree()
     let list = tree.add()
     tree[list].kind = .list
-    return try TreeDecoder(tree: tree, node: list).unkeyedContainer()
+    return try ValueTreeDecoder(tree: tree, node: list).unkeyedContainer()
   }
 
   func singleValueContainer() -> any SingleValueDecodingContainer { self }

@@ -1,3 +1,4 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 internal import FoundationEssentials
 

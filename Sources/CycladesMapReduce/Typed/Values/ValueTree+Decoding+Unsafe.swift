@@ -18,7 +18,7 @@ extension ValueTree {
     guard types[type] == .other, type != [Int].self else {
       return try decodeLeaf(type, at: node, isMember: isMember)
     }
-    return try Value(from: TreeDecoder(tree: self, node: node))
+    return try Value(from: ValueTreeDecoder(tree: self, node: node))
   }
 
   @inline(never) private func decodeLeaf<Value: Decodable>(
@@ -65,7 +65,7 @@ extension ValueTree {
       numbers.reserveCapacity(Int(self[node].count))
       try forEachChild(of: node) { numbers.append(try decode(Int.self, at: $0, isMember: true)) }
       return sameType(numbers)
-    default: return try Value(from: TreeDecoder(tree: self, node: node))
+    default: return try Value(from: ValueTreeDecoder(tree: self, node: node))
     }
   }
 
@@ -142,7 +142,7 @@ extension ValueTree {
   }
 }
 
-struct TreeDecoder: Decoder {
+struct ValueTreeDecoder: Decoder {
   let tree: ValueTree
   let node: Int32
 
@@ -180,7 +180,7 @@ struct TreeDecoder: Decoder {
   func singleValueContainer() -> any SingleValueDecodingContainer { self }
 }
 
-extension TreeDecoder: WideSingleValueDecoding {
+extension ValueTreeDecoder: WideSingleValueDecoding {
   func decodeNil() -> Bool { tree.isNil(node) }
 
   @inline(__always) func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
@@ -275,19 +275,21 @@ private struct Members<Key: CodingKey>: OptionalContainer {
   func nestedContainer<Nested>(keyedBy type: Nested.Type, forKey key: Key) throws
     -> KeyedDecodingContainer<Nested>
   {
-    try record.withTree { try TreeDecoder(tree: $0, node: member(key)).container(keyedBy: type) }
+    try record.withTree {
+      try ValueTreeDecoder(tree: $0, node: member(key)).container(keyedBy: type)
+    }
   }
 
   func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer {
-    try TreeDecoder(tree: tree, node: member(key)).unkeyedContainer()
+    try ValueTreeDecoder(tree: tree, node: member(key)).unkeyedContainer()
   }
 
   func superDecoder() -> any Decoder {
-    TreeDecoder(tree: tree, node: tree.member("super", of: node) ?? tree.add())
+    ValueTreeDecoder(tree: tree, node: tree.member("super", of: node) ?? tree.add())
   }
 
   func superDecoder(forKey key: Key) -> any Decoder {
-    TreeDecoder(tree: tree, node: find(key) ?? tree.add())
+    ValueTreeDecoder(tree: tree, node: find(key) ?? tree.add())
   }
 }
 
@@ -306,11 +308,12 @@ private struct Elements: WideUnkeyedDecoding {
   var isAtEnd: Bool { next < 0 }
 
   /// An element that fails to decode stays the next one.
-  @inline(__always) private mutating func take<Value>(_ body: (TreeDecoder) throws -> Value) throws
+  @inline(__always) private mutating func take<Value>(_ body: (ValueTreeDecoder) throws -> Value)
+    throws
     -> Value
   {
     guard next >= 0 else { throw tree.mismatch(Value.self, at: node, "long enough") }
-    let value = try body(TreeDecoder(tree: tree, node: next))
+    let value = try body(ValueTreeDecoder(tree: tree, node: next))
     next = tree[next].next
     currentIndex += 1
     return value

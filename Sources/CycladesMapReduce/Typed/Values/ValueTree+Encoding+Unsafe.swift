@@ -20,7 +20,7 @@ extension ValueTree {
     }
     // A type that encodes nothing is an empty object in JSON.
     self[node].kind = .record
-    try value.encode(to: TreeEncoder(tree: self, node: node))
+    try value.encode(to: ValueTreeEncoder(tree: self, node: node))
   }
 
   @inline(never)
@@ -43,7 +43,7 @@ extension ValueTree {
       self[node].kind = .list
       for number in sameType(value) as [Int] { set(add(to: node), .number, bits: Int128(number)) }
     default:
-      try value.encode(to: TreeEncoder(tree: self, node: node))
+      try value.encode(to: ValueTreeEncoder(tree: self, node: node))
       sort(node, stride: type == .set ? 1 : 2)
     }
   }
@@ -63,7 +63,7 @@ extension ValueTree {
   }
 }
 
-private struct TreeEncoder: Encoder {
+private struct ValueTreeEncoder: Encoder {
   let tree: ValueTree
   let node: Int32
 
@@ -93,7 +93,7 @@ private struct TreeEncoder: Encoder {
   func singleValueContainer() -> any SingleValueEncodingContainer { self }
 }
 
-extension TreeEncoder: WideSingleValueEncoding {
+extension ValueTreeEncoder: WideSingleValueEncoding {
   func encodeNil() { tree[node].kind = .null }
 
   @inline(__always) func encode(_ value: some Encodable) throws { try tree.encode(value, at: node) }
@@ -121,15 +121,15 @@ private struct Members<Key: CodingKey>: WideKeyedEncoding {
     return child
   }
 
-  private func encoder(_ name: String) -> TreeEncoder {
-    TreeEncoder(tree: tree, node: member(name, of: tree))
+  private func encoder(_ name: String) -> ValueTreeEncoder {
+    ValueTreeEncoder(tree: tree, node: member(name, of: tree))
   }
 
   func nestedContainer<Nested>(keyedBy type: Nested.Type, forKey key: Key)
     -> KeyedEncodingContainer<Nested>
   {
     record.withTree {
-      TreeEncoder(tree: $0, node: member(key.stringValue, of: $0)).container(keyedBy: type)
+      ValueTreeEncoder(tree: $0, node: member(key.stringValue, of: $0)).container(keyedBy: type)
     }
   }
 
@@ -165,6 +165,6 @@ private struct Elements: WideUnkeyedEncoding {
   func superEncoder() -> any Encoder {
     let child = tree.add(to: node)
     tree[child].kind = .record
-    return TreeEncoder(tree: tree, node: child)
+    return ValueTreeEncoder(tree: tree, node: child)
   }
 }

@@ -1,5 +1,7 @@
+internal import CCycladesColumns
 internal import CCycladesRows
 internal import CycladesReplication
+internal import CycladesSupport
 internal import FoundationEssentials
 
 // MARK: Reading
@@ -157,19 +159,11 @@ extension ValueTree {
 
   private static func write(string text: RawSpan, into output: inout some ByteSink & ~Copyable) {
     output.append(.quote)
-    var start = 0
-    for offset in text.byteOffsets {
-      let byte = text.byte(offset)
-      guard byte < .space || byte == .quote || byte == UInt8(ascii: "\\") else { continue }
-      output.append(text.extracting(start..<offset))
-      start = offset + 1
-      let short = zip("\"\\\u{8}\u{C}\n\r\t".utf8, "\"\\bfnrt".utf8).first { $0.0 == byte }?.1
-      let escape =
-        short.map { [$0] } ?? Array("u00\(byte >> 4)\(String(byte & 15, radix: 16))".utf8)
-      output.append(UInt8(ascii: "\\"))
-      output.append(escape.rawSpan)
+    if let escaped = text.escapedForJSON(isShort: true) {
+      output.append(escaped.rawSpan)
+    } else {
+      output.append(text)
     }
-    output.append(text.extracting(droppingFirst: start))
     output.append(.quote)
   }
 

@@ -218,8 +218,8 @@ internal import FoundationEssentials
     guard parent >= 0 else { return [] }
     let key =
       self[parent].kind == .record
-      ? PathKey(stringValue: string(self[node].name))
-      : PathKey(intValue: children(of: parent).firstIndex(of: node) ?? 0)
+      ? ValueTreeKey(stringValue: string(self[node].name))
+      : ValueTreeKey(intValue: children(of: parent).firstIndex(of: node) ?? 0)
     return path(to: parent) + [key]
   }
 
@@ -230,7 +230,7 @@ internal import FoundationEssentials
   }
 }
 
-struct PathKey: CodingKey {
+struct ValueTreeKey: CodingKey {
   let stringValue: String
   var intValue: Int?
 

@@ -1,5 +1,6 @@
 import CycladesOperations
 import CycladesPaxos
+import CycladesPlanted
 import CycladesReplication
 import CycladesTransport
 import Logging
@@ -64,7 +65,7 @@ final class Rebalancer {
     let (map, mapGroup) = (tracker.map, client.settings.mapGroup)
     let leaving = map.nodes.filter(\.isLeaving)
     guard !isSurveying, !leaving.isEmpty, host.status(of: mapGroup).role == .leader else { return }
-    if host.configuration.plantedBug == .forgetsNodeEarly {
+    if planted("forgetsNodeEarly") {
       return client.change(.forget(id: leaving[0].id, epoch: map.epoch))
     }
     isSurveying = true

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesReplication
 import CycladesState
 import CycladesTransport
@@ -42,7 +43,7 @@ final class ShardReader<State: ReplicatedState> {
   private func begin(_ reads: [Read], _ shard: UInt32) {
     queued[Int(shard)] = []
     guard votes(in: shard) else { return fetch(shard, for: reads) }
-    if client.host.configuration.plantedBug == .staleLocalRead {
+    if planted("staleLocalRead") {
       return end(reads, shard, view(of: shard))
     }
     let startedAt = client.host.reactor.now
@@ -69,7 +70,7 @@ final class ShardReader<State: ReplicatedState> {
   private func fetch(_ shard: UInt32, for reads: [Read]) {
     client.ask(.state, of: shard) { [self] bytes in
       var reads = reads
-      if client.host.configuration.plantedBug == .readJoinsBatch {
+      if planted("readJoinsBatch") {
         reads += queued[Int(shard)].take() ?? []
       }
       end(reads, shard, bytes.map { FetchedState<State>($0) })

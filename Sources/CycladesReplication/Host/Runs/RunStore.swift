@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesTransport
 import Logging
 
@@ -195,7 +196,7 @@ final class RunStore: SnapshotWriterOwner {
       else { continue }
       if replica.core.lag > Self.lagMax { isCatchingUp = true }
       if runs.count > status.runCountMax,
-        runs.allSatisfy({ $0.health == .intact }) || blocksMerges
+        runs.allSatisfy({ $0.health == .intact }) || planted("damageBlocksMerges")
       {
         status.runCountMax = runs.count
       }
@@ -225,8 +226,6 @@ final class RunStore: SnapshotWriterOwner {
     status.isBeyondHelp = gauge.isBeyondHelp
   }
 
-  private var blocksMerges: Bool { host.configuration.plantedBug == .damageBlocksMerges }
-
   private func startMerges(_ now: UInt64) {
     // The disk keeps room for one.
     let mergesMax = host.snapshots.space.isShort ? 1 : Self.mergesMax
@@ -238,9 +237,9 @@ final class RunStore: SnapshotWriterOwner {
     }
     for (group, machine) in due.sorted(by: { $0.machine.runs.count > $1.machine.runs.count }) {
       guard mergeCount < mergesMax,
-        let inputs = machine.runs.nextIntactMerge(avoidsLostRuns: !blocksMerges)
+        let inputs = machine.runs.nextIntactMerge(avoidsLostRuns: !planted("damageBlocksMerges"))
       else { continue }
-      let merge = RunMerge(inputs, fold: machine.fold, plantedBug: host.configuration.plantedBug)
+      let merge = RunMerge(inputs, fold: machine.fold)
       let id = SnapshotID(run: merge.info, of: group)
       if let run = intactRun(id) {
         machine.runs.adopt(run)

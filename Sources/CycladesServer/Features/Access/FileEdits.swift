@@ -1,4 +1,5 @@
 import CycladesReplication
+import CycladesSupport
 import FoundationEssentials
 
 /// The edits of the users file and the password file that the cluster map may not reflect yet. It
@@ -38,7 +39,7 @@ struct FileEdits {
     /// Returns why the record cannot be saved, or `nil`.
     func save(in folder: String) -> String? {
       do {
-        let bytes = Array(try JSONEncoder().encode(self))
+        let bytes = Array(try JSON.encode(self).utf8)
         for name in Self.fileNames {
           try Files.replace("\(folder)/\(name)", in: folder, with: bytes)
         }

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesPlanted
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
@@ -238,7 +239,7 @@ final class MemoryManager: IterationFeature {
   private func evict(used: Int, _ now: Instant) {
     guard let evictor else { return }
     var target = state.value.mustEvict ? limit : nil
-    if cluster.configuration.plantedHostBug == .evictsForSilentNode,
+    if planted("evictsForSilentNode"),
       lag.isReported(within: .seconds(3), of: now), !lag.isReported(of: now)
     {
       target = used - used / 16

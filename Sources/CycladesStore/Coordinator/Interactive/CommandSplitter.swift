@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Turns the commands of one run into calls, each on the keys of one shard.
@@ -282,7 +283,7 @@ final class CommandSplitter {
     }
     let isChanged =
       request.keys.contains { owner($0) == shard && graph.hasWritten($0, in: shard) }
-      && attempt.coordinator.plantedBug != .readsStaleOperands
+      && !planted("readsStaleOperands")
     return result(
       of: .read(.init(call: call, shard: isChanged || request.hasKeyPatterns ? nil : shard)))
   }

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 internal import CycladesTransport
 
@@ -119,7 +120,7 @@ final class InteractiveExecution {
   private func step(_ calls: [Call], in shard: Int) -> Prepare {
     var trial = Trial(isOpen: attempt.lastSlots[shard] != nil, calls: calls, agreedTime: agreedTime)
     if calls.contains(where: { $0.kind == .builtIn }) { trial.context = contextWithoutSources }
-    if coordinator.plantedBug == .trialOmitsWrites { trial.calls.removeAll(where: \.isReplay) }
+    if planted("trialOmitsWrites") { trial.calls.removeAll(where: \.isReplay) }
     return attempt.step(Share(slots: attempt.table.slots(of: shard)), trial)
   }
 

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 internal import CycladesTransport
 
@@ -73,7 +74,7 @@ final class KeyCopies {
     let readsAhead =
       roundCount >= Self.missesMin && !missed.isEmpty
       && coordinator.lookaheads.count < Self.suspendedMax
-      && coordinator.plantedBug != .noLookahead
+      && !planted("noLookahead")
     if readsAhead, scratch == nil { scratch = makeScratch() }
     readAheadMax =
       Self.readAheadMin

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Runs a script or a MULTI that only reads, without locks or log entries.
@@ -96,7 +97,7 @@ final class OptimisticRead {
   private func validate(_ reply: [UInt8]) {
     send(checks.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }) { [self] answers in
       let isValid = answers.allSatisfy { !$0.marks.isEmpty && !$0.marks.contains(1) }
-      isValid || coordinator.plantedBug == .unvalidatedScript
+      isValid || planted("unvalidatedScript")
         ? transaction.finish(.executed(reply)) : takeLocks()
     }
   }

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 extension TransactionProgram {
@@ -158,7 +159,7 @@ final class ProgramRun: CallRouter {
   }
 
   private func performOnCopies(_ request: UnpackedCommand, _ packed: [UInt8]) -> [UInt8]? {
-    if coordinator.plantedBug == .copiesIgnoreWrites, request.command?.isReadOnly == false {
+    if planted("copiesIgnoreWrites"), request.command?.isReadOnly == false {
       return nil
     }
     // With the seed of the shard's run, SPOP takes the same members.

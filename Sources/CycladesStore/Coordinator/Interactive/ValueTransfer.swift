@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Streams large values from one shard to another's workspace. Only a few pieces are in memory.
@@ -56,7 +57,7 @@ final class ValueTransfer {
     isUploading = coordinator.needsUpload(
       records.count + Stage().packed(as: Stage.kind).count)
     coordinator.send(step, to: route.target) { [self] result in
-      if let error = result.error, coordinator.plantedBug != .ignoresLostPiece {
+      if let error = result.error, !planted("ignoresLostPiece") {
         return done.take()?(error) ?? ()
       }
       attempt.note((try? result.get()) ?? 0, in: route.target)

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 internal import CycladesTransport
 
@@ -52,7 +53,7 @@ final class BatchWait {
       attempt.yield(blocking) { [self] hasYielded in
         guard hasYielded, let now = coordinator.host?.now else { return done(nil) }
         nextCheck = now + checkInterval
-        let keepsVotes = coordinator.plantedBug == .keepsYieldedVotes
+        let keepsVotes = planted("keepsYieldedVotes")
         wait(attempt, in: keepsVotes ? shards : shards.union(blocking), done)
       }
     }

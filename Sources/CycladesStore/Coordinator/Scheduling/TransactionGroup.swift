@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Group commit on a hot key: like transactions that wait at one coordinator run one after the other
@@ -27,10 +28,10 @@ final class TransactionGroup {
   /// Passes on the result of the first. If that was not executed, the others go on without it.
   func finish(_ result: TransactionResult) {
     for (index, member) in members.enumerated() {
-      let bug = member.coordinator.plantedBug
       switch result {
-      case .executed: member.finish(bug == .groupSharesReply ? result : .executed(replies[index]))
-      case .failed(.unknown) where bug != .groupRepeatsUnknown: member.finish(result)
+      case .executed:
+        member.finish(planted("groupSharesReply") ? result : .executed(replies[index]))
+      case .failed(.unknown) where !planted("groupRepeatsUnknown"): member.finish(result)
       default: member.retries.isOverdue ? member.finish(result) : member.start()
       }
     }

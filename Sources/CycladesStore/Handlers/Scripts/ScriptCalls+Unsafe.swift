@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 #if Scripts
   internal import CCycladesRESP
   internal import CCycladesScript
@@ -201,7 +203,7 @@
         return unsafe reply.append(.scriptKeyUndeclared, shard.pointee.clusterVersion)
       }
       if unsafe pipelined?.admits(command, arguments) == false,
-        unsafe shard.pointee.plantedBug != .scriptLeavesItsKeys
+        !planted("scriptLeavesItsKeys")
       {
         return unsafe cyc_script_stop(answer, PipelinedScript.refusal)
       }

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// The format in which keys migrate between shards: parts made of whole records, each part one
@@ -166,7 +167,7 @@ extension Shard {
       var (end, size) = (offset + run.count, run.bytes.byteCount)
       append(run.bytes)
       let sizePosition = part.byteCount - size - key.byteCount - 4
-      while end < total, clusterVersion.has(.contentOnlyResults), plantedBug != .cutsAtLeaves {
+      while end < total, clusterVersion.has(.contentOnlyResults), !planted("cutsAtLeaves") {
         let more = items.run(from: end, byteCount: byteCount - size)
         guard size + more.bytes.byteCount <= byteCount else { break }
         Coverage.mark(.pieceOfSeveralLeaves)

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 // The steps of a slot migration: their encoding, and how a shard applies them.
@@ -101,7 +102,7 @@ extension StoreShard {
       return rejectStale(&reply)
     }
     if shard.ownership.end > slot {
-      guard shard.locks.isEmpty || plantedBug == .splitIgnoresLocks else {
+      guard shard.locks.isEmpty || planted("splitIgnoresLocks") else {
         participant.claimWholeShard()
         return reply.append([0])
       }

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Where the keys of a command are, relative to this shard's slots and locks.
@@ -173,7 +174,7 @@ extension StoreShard {
     location.footprint?.addWhole(isWrite: isWrite)
     guard shard.locks.blocksWhole(isWrite: isWrite) else { return }
     if isWrite
-      || participant.hasWriters(upTo: shard.scope.horizon) && plantedBug != .scanIgnoresLocks
+      || participant.hasWriters(upTo: shard.scope.horizon) && !planted("scanIgnoresLocks")
     {
       location.isLocked = true
     }

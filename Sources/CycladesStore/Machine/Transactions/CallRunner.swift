@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Runs the calls of an interactive transaction in one shard, on trial or for good.
@@ -245,7 +246,7 @@ struct CallRunner {
       return TransferredValue(records: records.bytes, byteCount: UInt64(records.byteCount))
     }
     // The end of the trial undoes the change.
-    if isChanged, store.plantedBug != .fetchesStaleValue {
+    if isChanged, !planted("fetchesStaleValue") {
       _ = workspaces.values(number, of: id).shard.table.copy(key.rawSpan, from: store.shard.table)
     }
     return TransferredValue(number: number, byteCount: store.shard.table.usedBytes(of: key.rawSpan))

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// Runs the transactions that move keys for good: a merge of two shards, and a new pattern of
@@ -53,7 +54,7 @@ struct KeyReassigner {
     store.shard.recentWrites = nil
     var ownership = store.shard.ownership
     if reassignment.isMerge {
-      if store.plantedBug == .forgetsEvictions {
+      if planted("forgetsEvictions") {
         (store.sessions.evictedThrough, arriving.evictedThrough) = (nil, nil)
       }
       store.sessions.formUnion(

@@ -1,3 +1,5 @@
+import CycladesPlanted
+
 /// The transactions that wait for keys of one shard, the oldest first. Only the leader has it.
 ///
 /// A grant says when an attempt is worth logging, and is no lock: the logged steps still check and take
@@ -93,7 +95,7 @@ final class LockQueue {
 
   /// Drops the waiters whose coordinators are silent.
   func tick() {
-    if store.plantedBug == .keepsDeadWaiters { return }
+    if planted("keepsDeadWaiters") { return }
     for waiter in waiters {
       waiter.idleTicks += 1
       if waiter.idleTicks >= Self.leaseTicks { byTicket[waiter.ticket.id] = nil }
@@ -139,7 +141,7 @@ final class LockQueue {
 
   /// Interactive transactions count whatever their age, because they wait for any batch.
   private func isBlocking(_ ticket: Ticket) -> Bool {
-    if store.plantedBug == .neverYields { return false }
+    if planted("neverYields") { return false }
     let state = store.participant.snapshot()
     let rivals = waiters.filter {
       $0.need.mode != .watch && $0.ticket < ticket || $0.need.mode == .extend
@@ -172,7 +174,7 @@ final class LockQueue {
       let isJoining = waiter.position == .absent
       waiter.position = position(of: waiter, pass, state)
       if waiter.position != .first { waiter.holders = nil }
-      if waiter.position == .granted, !isJoining, store.plantedBug != .unannouncedGrants {
+      if waiter.position == .granted, !isJoining, !planted("unannouncedGrants") {
         grants.append(waiter.grant)
       }
     }
@@ -186,7 +188,7 @@ final class LockQueue {
     -> LockReply.Position
   {
     let keys = waiter.need.footprint
-    if store.plantedBug == .grantsAtOnce { return .granted }
+    if planted("grantsAtOnce") { return .granted }
     if !pass.stalled.isEmpty, pass.stalled.blocks(keys) { return .stalled }
     switch waiter.need.mode {
     case .watch: return pass.wanted.blocks(keys) ? .behind : .granted

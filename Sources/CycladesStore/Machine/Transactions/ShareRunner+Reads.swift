@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 extension ShareRunner {
@@ -48,7 +49,7 @@ extension ShareRunner {
     guard let location = survey(read.share, mayWrite: false) else { throw moved }
     let lockedAt = operands.holder.flatMap(store.participant.time)
     if operands.holder != nil, lockedAt == nil { throw .aborted }
-    if location.isLocked, lockedAt == nil, store.plantedBug != .combinesLockedKeys {
+    if location.isLocked, lockedAt == nil, !planted("combinesLockedKeys") {
       throw .conflict
     }
     let scratch = StoreShard(scratchFor: read.request ?? TransactionID(), store.clusterVersion)

@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// The result of running the commands of a share.
@@ -51,7 +52,7 @@ struct ShareRunner {
       let key = loan.key
       store.locate(key.rawSpan, mayWrite: loan.isWritable, &location)
     }
-    if share.form == .cut, store.plantedBug != .cutIgnoresLocks {
+    if share.form == .cut, !planted("cutIgnoresLocks") {
       store.locateWhole(isWrite: false, &location)
     }
     if share.reassignment != nil {
@@ -220,7 +221,7 @@ struct ShareRunner {
     var isCommitted = false
     defer { isCommitted ? store.shard.endCheckpoint() : store.shard.rollBack() }
     guard let borrowed = store.shard.borrow(from: decide.participants) else { throw .malformed }
-    defer { store.shard.stopBorrowing(removingKeys: store.plantedBug != .keepsBorrowedKeys) }
+    defer { store.shard.stopBorrowing(removingKeys: !planted("keepsBorrowedKeys")) }
     store.shard.scripts.clock.advance(to: decide.clock ?? 0)
     let clockBefore = store.shard.scripts.clock.lastLogged
     let run = run(decide.share, context, mayWrite: true)
@@ -300,13 +301,13 @@ struct ShareRunner {
 
 extension Shard {
   mutating func advanceClock(to time: RawSpan) {
-    if plantedBug == .clockStaysBehind, scope.isCommitting { return }
+    if planted("clockStaysBehind"), scope.isCommitting { return }
     scripts.clock.advance(to: UInt64(decoding: time) ?? 0)
   }
 
   /// The time that a script must follow if it locks keys here now.
   var clockToFollow: UInt64 {
-    clusterVersion.has(.sharedScriptTime) && plantedBug != .ignoresClocks
+    clusterVersion.has(.sharedScriptTime) && !planted("ignoresClocks")
       ? scripts.clock.lastLogged : 0
   }
 

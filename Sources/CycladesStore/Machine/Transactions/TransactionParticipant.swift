@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 internal import CycladesTransport
 
@@ -192,7 +193,7 @@ final class TransactionParticipant {
     else { throw shares.moved }
     let blindRun = shares.blindRun(share)
     if step.isOrdered, blindRun != nil {
-      footprint.orderedBy = store.plantedBug == .sharesAcrossHomes ? 0 : step.home
+      footprint.orderedBy = planted("sharesAcrossHomes") ? 0 : step.home
     }
     try admit(footprint, isLocked: location.isLocked, for: prepared, at: context.time)
     if share.form == .pipeline { queue.remove(step.attempt.ticket) }
@@ -250,7 +251,7 @@ final class TransactionParticipant {
     var held = unlock(id)
     defer { if let held { lock(held) } }
     if let held { prepared = held }
-    if store.plantedBug == .trialDropsLocks { prepared.footprint = Footprint() }
+    if planted("trialDropsLocks") { prepared.footprint = Footprint() }
     let calls = workspaces.expand(trial.calls, of: id)
     let runner = CallRunner(store: store, id: id, slots: slots)
     guard
@@ -275,7 +276,7 @@ final class TransactionParticipant {
     let tried = triedWrites[id] ?? TriedWrites()
     triedWrites[id] = tried
     let results = shares.at(prepared.attempt.time, context) { runner.trial(calls, tried, $0) }
-    if store.plantedBug != .dropsRetainedCalls { workspaces.retain(trial.calls, of: id) }
+    if !planted("dropsRetainedCalls") { workspaces.retain(trial.calls, of: id) }
     return Vote(
       slot: context.slot, logTime: store.logTime, validUntil: validUntil, clock: clock,
       trial: TrialResults(results: results, room: UInt64(clamping: store.room(context))))
@@ -286,7 +287,7 @@ final class TransactionParticipant {
     guard let prepared = unlock(commit.id) else { return context.slot }
     // A predecessor that has yet to write one of its keys still locks it.
     if !commit.predecessors.isEmpty, store.shard.locks.blocks(prepared.footprint),
-      store.plantedBug != .ignoresPredecessors
+      !planted("ignoresPredecessors")
     {
       for id in commit.predecessors {
         _ = try self.commit(Commit(id: id, decidedAt: commit.decidedAt), context)
@@ -308,7 +309,7 @@ final class TransactionParticipant {
     var tried = workspace == nil ? nil : triedWrites.removeValue(forKey: commit.id)
     // A trial does not record the events of missing and new keys.
     if store.shard.needsLookups { (writes, tried) = (nil, nil) }
-    if store.plantedBug == .fallibleCommit, context.slot % 64 == 0 { return context.slot }
+    if planted("fallibleCommit"), context.slot % 64 == 0 { return context.slot }
     store.replay?.note(
       context.slot, follows: LogEntryID(shard: prepared.home, slot: commit.decidedAt))
     let author = prepared.attempt.author
@@ -369,7 +370,7 @@ final class TransactionParticipant {
 
   /// The patterns that a transaction locks, if any.
   private func patterns(of prepared: PreparedTransaction) -> [[UInt8]]? {
-    guard prepared.isInteractive, store.plantedBug != .patternsUnlocked,
+    guard prepared.isInteractive, !planted("patternsUnlocked"),
       let patterns = workspaces.all[prepared.attempt.id]?.patterns, !patterns.isEmpty
     else { return nil }
     return patterns
@@ -382,13 +383,13 @@ final class TransactionParticipant {
     let isAborted =
       step.conclusion == nil
       ? !step.participants.isEmpty && state.isAborted(id)
-      : (state.prepared[id] == nil || state.isAborted(id)) && store.plantedBug != .concludesAborted
+      : (state.prepared[id] == nil || state.isAborted(id)) && !planted("concludesAborted")
     if isAborted { throw .aborted }
     guard let call = step.session else { return try record(step, context) }
     guard call.layout.isValid(shareCount: step.participants.count + 1) else { throw .malformed }
     let number = try admit(call, context)
     func cache(_ replies: [UInt8]) {
-      if store.plantedBug == .unrecordedSession { return }
+      if planted("unrecordedSession") { return }
       let parts = [replies] + step.participants.map(\.replies)
       store.sessions.record(
         number,
@@ -446,7 +447,7 @@ final class TransactionParticipant {
     verdict.slot = context.slot
     // For a participant without writes, commit and abort are the same.
     let open = verdict.openWrites(after: step.conclusion, home: context.group)
-    if !open.isEmpty, store.plantedBug != .forgetsEarly {
+    if !open.isEmpty, !planted("forgetsEarly") {
       state.record(
         Decision(id: id, slot: context.slot, writeBacks: open), isOrdered: step.isOrdered)
       if step.isOrdered { verdict.predecessors = state.verdict(on: id)!.predecessors }

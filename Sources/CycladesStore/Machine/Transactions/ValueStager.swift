@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// A shard's side of moving large values and log entries in pieces.
@@ -67,7 +68,7 @@ struct ValueStager {
         return false
       }
       Coverage.mark(.entryUploaded)
-      let lost = store.plantedBug == .truncatesUpload ? 1 : 0
+      let lost = planted("truncatesUpload") ? 1 : 0
       store.execute(entry.value.extracting(droppingLast: lost), context, mayWrite: true, &reply)
       return true
     }

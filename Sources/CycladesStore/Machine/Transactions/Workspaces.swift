@@ -1,3 +1,4 @@
+internal import CycladesPlanted
 internal import CycladesStateMachine
 
 /// What a shard keeps for an interactive transaction besides its locks, or for an upload.
@@ -126,11 +127,12 @@ final class Workspaces {
     }
   }
 
-  func snapshot(omitsValues: Bool) -> Snapshot {
+  func snapshot() -> Snapshot {
     var snapshot = Snapshot()
     for (id, workspace) in all.sorted(by: { $0.key < $1.key }) {
       snapshot.sources.append((Record(id: id, workspace: workspace), nil))
-      for (number, values) in workspace.staged.sorted(by: { $0.key < $1.key }) where !omitsValues {
+      for (number, values) in workspace.staged.sorted(by: { $0.key < $1.key })
+      where !planted("snapshotOmitsStaged") {
         Coverage.mark(.snapshotWithStagedValue)
         snapshot.sources.append((Record(id: id, number: number), values.snapshot()))
       }

@@ -1,6 +1,7 @@
 import CycladesMapReduce
 import CycladesOperations
 import CycladesReplication
+import CycladesSupport
 import CycladesTransport
 import FoundationEssentials
 import Glibc
@@ -23,7 +24,7 @@ extension BackupCommand {
     defer { terminal.value.clear() }
     @Sendable func log(_ line: Line, _ text: String) {
       terminal.value.clear()
-      writeAll((json ? (try? jsonLine(line)) ?? "" : text) + "\n", to: STDOUT_FILENO)
+      writeAll((json ? (try? JSON.encode(line)) ?? "" : text) + "\n", to: STDOUT_FILENO)
     }
     @Sendable func report(_ event: Archiver.Event) {
       lock.withLock { _ in

@@ -1,6 +1,7 @@
 import CycladesMapReduce
 import CycladesOperations
 import CycladesReplication
+import CycladesSupport
 import CycladesTransport
 import FoundationEssentials
 import Glibc
@@ -32,12 +33,6 @@ struct AppBackupReport: Encodable {
   }
 }
 
-func jsonLine(_ value: some Encodable) throws -> String {
-  let encoder = JSONEncoder()
-  encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-  return String(decoding: try encoder.encode(value), as: UTF8.self)
-}
-
 extension BackupCommand {
   /// `cyclades backup --app`.
   func backUpApp(through link: ClientLink) async throws {
@@ -66,7 +61,7 @@ extension BackupCommand {
       manifest.shards.indices.map(BackupDirectory.fileName), manifest: BackupDirectory.appManifest,
       byteCount: manifest.byteCount)
     let report = AppBackupReport(manifest)
-    print(json ? try jsonLine(report) : "Backed up \(report.text) to \(output) in \(time.text).")
+    print(json ? try JSON.encode(report) : "Backed up \(report.text) to \(output) in \(time.text).")
   }
 }
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import CycladesJobs
 import CycladesStatus
 import CycladesStore
+import CycladesSupport
 import CycladesTransport
 import FoundationEssentials
 import Glibc
@@ -102,7 +103,7 @@ package struct BackupCommand: AsyncParsableCommand {
       manifest.shards.map(\.file), manifest: BackupFolder.manifestName, byteCount: bytes)
     let report = Report(
       cluster: manifest.cluster, shards: manifest.shards.count, keys: keys, bytes: bytes)
-    if json { return print(try jsonLine(report)) }
+    if json { return print(try JSON.encode(report)) }
     print(
       "Backed up \(keys.grouped) keys of \(manifest.shards.count) shards (\(bytes.grouped) "
         + "bytes) to \(output) in \(time.text).")

@@ -1,5 +1,6 @@
 import CycladesOperations
 import CycladesReplication
+import CycladesSupport
 package import FoundationEssentials
 
 /// The server's backup: a `BackupDirectory` with the snapshot of every shard, and `manifest.json`.
@@ -131,9 +132,7 @@ package struct BackupFolder {
   }
 
   private static func encode(_ manifest: Manifest) throws -> [UInt8] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
-    return [UInt8](try encoder.encode(manifest))
+    return Array(try JSON.encode(manifest, isIndented: true).utf8)
   }
 
   private static func sum(_ manifest: Manifest) throws -> String {

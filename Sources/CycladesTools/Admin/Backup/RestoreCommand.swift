@@ -2,7 +2,9 @@ import CycladesMapReduce
 import ArgumentParser
 import CycladesClient
 import CycladesOperations
+import CycladesReplication
 import CycladesStore
+import CycladesTransport
 import FoundationEssentials
 import Glibc
 

@@ -1,5 +1,6 @@
 import CycladesMapReduce
 import CycladesOperations
+import CycladesReplication
 import FoundationEssentials
 import Glibc
 

@@ -1,4 +1,5 @@
 import CycladesMapReduce
+import CycladesReplication
 import Synchronization
 
 /// The changes that a server has sent and that are not yet applied.

@@ -144,7 +144,7 @@ package struct ImportCommand: AsyncParsableCommand {
     _ source: ServerSource, on executor: ReactorExecutor
   ) async throws -> [SourceSnapshot] {
     guard let url = try RedisURL(from) else { return [try SourceSnapshot(path: from)] }
-    let password = environmentValue("REDISCLI_AUTH").flatMap { $0.isEmpty ? nil : $0 }
+    let password = environmentVariable("REDISCLI_AUTH")
     let tls =
       url.usesTLS
       ? try TLS(certificate: fromTlsCertificate, key: fromTlsKey, roots: fromTlsRoots) : nil

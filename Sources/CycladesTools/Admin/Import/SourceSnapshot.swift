@@ -1,4 +1,5 @@
 import CycladesMapReduce
+import CycladesReplication
 import CycladesStore
 import FoundationEssentials
 

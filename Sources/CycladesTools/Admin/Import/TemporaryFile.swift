@@ -1,4 +1,5 @@
 import CycladesMapReduce
+import CycladesReplication
 import FoundationEssentials
 
 /// A file in `TMPDIR` without a name, which is gone when the process ends.

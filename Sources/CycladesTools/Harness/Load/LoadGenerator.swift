@@ -1,3 +1,4 @@
+import CycladesTransport
 import DequeModule
 
 /// Generates the commands of a load run and handles their replies.

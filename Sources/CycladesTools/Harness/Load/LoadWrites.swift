@@ -1,3 +1,4 @@
+import CycladesTransport
 package import Synchronization
 
 /// State shared between a load run and the thread that watches it.

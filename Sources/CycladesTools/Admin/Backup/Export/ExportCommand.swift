@@ -2,6 +2,7 @@ import ArgumentParser
 import CycladesMapReduce
 import CycladesOperations
 import CycladesReplication
+import CycladesSupport
 import Glibc
 
 /// `cyclades export`: writes the backup of an app as JSON Lines.
@@ -49,7 +50,7 @@ package struct ExportCommand: ParsableCommand {
       target.discard()
       throw error
     }
-    if json { return print(try jsonLine(report)) }
+    if json { return print(try JSON.encode(report)) }
     print("Exported \(report.text) to \(output).")
     for (file, count) in (report.rows ?? [:]).sorted(by: { $0.key < $1.key }) {
       print("  \(file): \(count.grouped) row\(count == 1 ? "" : "s")")

@@ -1,5 +1,6 @@
 import CycladesMapReduce
 import CycladesOperations
+import CycladesReplication
 import CycladesState
 
 /// The files of an export, and their rows.

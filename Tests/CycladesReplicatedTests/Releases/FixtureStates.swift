@@ -1,1 +1,0 @@
-../../Upgrade/AppFixtures/FixtureStates.swift

@@ -1,1 +1,0 @@
-../../Benchmarks/bench-failover/lab.py

@@ -1,0 +1,1 @@
+../../../Benchmarks/bench-failover/lab.py

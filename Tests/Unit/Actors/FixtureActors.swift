@@ -1,0 +1,1 @@
+../../System/Upgrade/AppFixtures/FixtureActors.swift
