@@ -56,10 +56,12 @@ FAULTS ?= 50
 IO ?= $(CYCLADES_IO)
 BUILD_FLAGS ?=
 PREFIX ?= /usr/local
-# The fastest cold build: no debug information, one compiler process per module. The C core is optimised, which
-# costs seconds and saves the tests more. For a debugger, or to recompile file by file, set TEST_BUILD_FLAGS to ''.
+# The fastest cold build: no debug information, one compiler process per module, and none of the compiler's checks of
+# itself. The C core is optimised, which costs seconds and saves the tests more.
+# For a debugger, or to recompile file by file, set TEST_BUILD_FLAGS to ''.
 export TEST_BUILD_FLAGS ?= -debug-info-format none -Xcc -O2 -Xswiftc -whole-module-optimization \
-  -Xswiftc -num-threads -Xswiftc 2 -Xswiftc -no-emit-module-separately-wmo -Xswiftc -disable-batch-mode
+  -Xswiftc -num-threads -Xswiftc 2 -Xswiftc -no-emit-module-separately-wmo -Xswiftc -disable-batch-mode \
+  -Xswiftc -Xfrontend -Xswiftc -disable-llvm-verify -Xswiftc -Xfrontend -Xswiftc -sil-verify-none
 # Beside those of TRAITS, for the tests; each with a comma in front.
 MORE_TRAITS ?=
 FUZZ_SECONDS ?= 600
