@@ -19,7 +19,7 @@ final class Refusals: Sendable {
   }
 
   func reason(for messages: [Envelope], isOutsideCall: Bool) -> String? {
-    guard isOutsideCall != (planted("mailboxDeadlock")) else { return nil }
+    guard isOutsideCall != planted("mailboxDeadlock") else { return nil }
     for message in messages {
       if shards.contains(message.actor.key.shard(among: options.shards)) {
         return "too many messages wait for the shard of \(message.actor); retry later"

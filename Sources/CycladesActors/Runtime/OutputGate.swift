@@ -161,7 +161,7 @@ final class OutputGate {
     if open === batch { open = nil }
     flight = .waiting
     if batch.command.byteCount == 0 {
-      if planted("staleRead") { return landed(.committed) }
+      if planted("readIgnoresEpoch") { return landed(.committed) }
       return runtime.access.confirmRead(of: shard, onConfirmation)
     }
     runtime.budget.noteWrite(byteCount: batch.command.byteCount)

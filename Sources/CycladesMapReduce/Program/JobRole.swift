@@ -31,7 +31,7 @@ enum JobRole {
       var configuration = try options.configuration(job: "", namesColumns: false)
       if !secondInput.isEmpty { configuration.secondTableStart = configuration.inputs.count }
       configuration.inputs += secondInput
-      try job.apply(to: &configuration)
+      try job.apply(to: &configuration, in: Self.self)
       return configuration
     }
   }
@@ -75,7 +75,7 @@ enum JobRole {
       configuration.badRecordLimit = badRecords
       configuration.memoryBytes = try memoryBudget(memory)
       try configuration.setFormat(format, namesColumns: false, escapesFormulas: escapeFormulas)
-      try job.apply(to: &configuration)
+      try job.apply(to: &configuration, in: Self.self)
       return configuration
     }
   }
@@ -93,9 +93,12 @@ enum JobRole {
     @Argument(parsing: .allUnrecognized, help: .private)
     var words: [String] = []
 
-    func apply(to configuration: inout JobConfiguration) throws {
+    func apply(to configuration: inout JobConfiguration, in role: any ParsableCommand.Type) throws {
       if let option = words.first(where: { $0.hasPrefix("--") }) {
-        throw MapReduceError(.usage, "unknown option '\(option)'; --help lists the options")
+        let lines = role.helpMessage().split(separator: "\n").filter { $0.hasPrefix("  --") }
+        let names = lines.map { $0.dropFirst(2).prefix { $0 != " " } }.sorted().joined(
+          separator: ", ")
+        throw MapReduceError(.usage, "unknown option '\(option)'; valid options: \(names)")
       }
       guard let name = words.first else {
         throw MapReduceError(.usage, "no job name given; use --help to list the jobs")

@@ -217,7 +217,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
   /// A leader also commits under its successor's epoch.
   case staleCommit
   /// A call that changes nothing is answered without confirming the epoch.
-  case staleRead
+  case readIgnoresEpoch
   /// Messages are delivered when the method returns.
   case sendsBeforeCommit
   /// A call that is sent again is not recognized.

@@ -440,7 +440,7 @@ private func simulate(seed: UInt64) throws {
     /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 may take
     /// a quarter of an hour, and prints the seed to put here.
     private static let knownSeeds: [PlantedBug: UInt64] = [
-      .staleCommit: 72, .staleRead: 118, .mailboxDeadlock: 2, .timeoutRestartsShard: 2,
+      .staleCommit: 72, .readIgnoresEpoch: 118, .mailboxDeadlock: 2, .timeoutRestartsShard: 2,
       .forgetsOutbox: 6, .repliesBeforeCommit: 2, .restartIsRefused: 7, .runDeletedEarly: 4,
       .damageIsAbsence: 13, .lateClaim: 85, .lostWakeUp: 50, .twoOwners: 20, .staleIndexRow: 19,
       .cutByLogTime: 3, .rolloutSetsAside: 13, .damageBlocksMerges: 2,

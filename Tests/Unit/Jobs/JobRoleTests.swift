@@ -32,7 +32,7 @@ struct JobRoleTests {
   @Test(
     "what makes no sense is one clear error",
     arguments: [
-      ("grep --inputs a --output o", "unknown option '--inputs'"),
+      ("grep --inputs a --output o", "unknown option '--inputs'; valid options: --absent, "),
       ("grep --input --output o", "Missing value for '--input"),
       ("grep --output", "Missing value for '--output"),
       ("grep --input a", "Missing expected argument '--output"),
