@@ -507,6 +507,17 @@ if extras.contains("checks") || extras.contains("slow-tests") {
       ], path: "Tests/System/Checks", swiftSettings: swiftSettings))
 }
 
+if plantsBugs {
+  package.targets.append(
+    .executableTarget(
+      name: "actor-bugs",
+      dependencies: [
+        "CycladesActorTesting", "CycladesActors", "CycladesOperations", "CycladesPlanted",
+        "CycladesState",
+      ],
+      path: "Tests/Simulation/Actors", swiftSettings: swiftSettings))
+}
+
 /// Tests that `make test` neither compiles nor runs. They use the helpers of its target of that name.
 func furtherTests(_ folder: String, _ name: String, _ dependencies: [Target.Dependency]) -> Target {
   .testTarget(

@@ -26,7 +26,7 @@ def find(build, *options):
     simulate = [f"{build}/release/cyclades-checks", "simulate", "--bugs", *options]
     # A bug is planted in the whole process, so no other test may run in it.
     tests = [f"{build}/debug/cycladesPackageTests.xctest", "--testing-library", "swift-testing", "--no-parallel", "--quiet"]
-    commands = [[*tests, "--filter", "plantedBug"]]
+    commands = [[*tests, "--filter", "plantedBug"], [f"{build}/release/actor-bugs"]]
     commands += [[*simulate, *kind] for kind in ([], ["--transactions"], ["--nodes"], ["--nodes", "--cache"])]
     with ThreadPoolExecutor(2) as pool:
         results = list(pool.map(search, commands))

@@ -47,7 +47,8 @@ BUG_TESTS := $(foreach name,Actors Paxos Replicated Replication Simulator,$(name
 
 # The only builds with planted bugs.
 built-bugs: setup
-	@CYCLADES_EXTRAS='bugs checks' $(SWIFT) build -c release --product cyclades-checks $(BUGS) -debug-info-format none >&2
+	@for product in cyclades-checks actor-bugs; do \
+	  CYCLADES_EXTRAS='bugs checks' $(SWIFT) build -c release --product $$product $(BUGS) -debug-info-format none >&2; done
 	@CYCLADES_TESTED='$(BUG_TESTS)' $(call debug,bugs medium-tests slow-tests,$(BUGS) --product cycladesPackageTests)
 
 bugs: built-bugs ## Plant each known bug in turn, and print the seed with which a simulator finds it.

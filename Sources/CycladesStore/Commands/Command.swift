@@ -1,7 +1,7 @@
 internal import CycladesStateMachine
 
 /// One command: the single description from which dispatch, routing, argument checks, the COMMAND
-/// family of replies and the documentation are made. ``Command/all`` lists them.
+/// family of replies and the documentation are made. `Command.all` lists them.
 public final class Command: Sendable {
   /// What a command does to data and when it may run; the names are Redis' own.
   package struct Flags: OptionSet, Hashable, Sendable {

@@ -112,7 +112,7 @@ public final class RequestParser {
     }
   }
 
-  /// The arguments of the request found by the last ``parse(_:from:)``, which must have been given
+  /// The arguments of the request found by the last `parse`, which must have been given
   /// the same bytes. They are valid until the next call of `parse`.
   @_lifetime(copy bytes)
   public func arguments(of bytes: RawSpan) -> Arguments {
