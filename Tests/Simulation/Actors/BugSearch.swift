@@ -9,13 +9,13 @@ import Foundation
   private static let knownSeeds: [PlantedBug: UInt64] = [
     .staleCommit: 72, .readIgnoresEpoch: 118, .mailboxDeadlock: 2, .timeoutRestartsShard: 2,
     .forgetsOutbox: 6, .repliesBeforeCommit: 2, .restartIsRefused: 7, .runDeletedEarly: 4,
-    .damageIsAbsence: 13, .lateClaim: 85, .lostWakeUp: 50, .twoOwners: 20, .staleIndexRow: 1,
+    .damageIsAbsence: 13, .lateClaim: 85, .lostWakeUp: 50,
     .cutByLogTime: 3, .rolloutSetsAside: 13, .damageBlocksMerges: 2,
   ]
 
   private static func runScenario(of bug: PlantedBug, seed: UInt64) throws {
     switch bug {
-    case .freedValueWaitsForTurn: try MemberSimulation.simulateHandovers(seed: seed)
+    case .freedValueWaitsForTurn, .twoOwners: try MemberSimulation.simulateHandovers(seed: seed)
     case .dropsReplacedIndex, .rolloutSetsAside:
       try MemberSimulation.simulateReplacement(seed: seed)
     case .rewritesFillDisk: try PressureSimulation.simulateFullDisks(seed: seed)
@@ -23,7 +23,7 @@ import Foundation
     case .damageBlocksMerges: try PressureSimulation.simulateLostRun(seed: seed)
     case .lateClaim: try DrainSimulation.simulate(seed: seed)
     case .lostWakeUp: try WatchSimulation.simulate(seed: seed)
-    case .twoOwners, .staleIndexRow: try IndexSimulation.simulate(seed: seed)
+    case .staleIndexRow: try IndexSimulation.simulate(seed: seed)
     case .cutByLogTime: try ArchiveSimulation.simulate(seed: seed)
     case .keyHasOneName, .restartIsRefused: try RolloutSimulation.simulate(seed: seed)
     case .lostTombstone, .runDeletedEarly, .deltaAppliedTwice, .damageIsAbsence:

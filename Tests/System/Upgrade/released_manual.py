@@ -17,9 +17,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 TREE = ROOT / ".build/released-manual"
 STEPS = "".join(re.findall(r"^### Upgrade.*?(?=^### (?!Upgrade))", (ROOT / "CHANGELOG.md").read_text().split("\n## ")[1], re.MULTILINE | re.DOTALL))
-# What an example must change: its file, the old and the new text, and words of the upgrade step.
-EDITS = []
-# The examples of DocC pages that no longer compile, by a text that both they and their upgrade step have.
+# What an example of a DocC page must change: the old and the new text, and words of the upgrade step.
+EDITS = [("() throws { try delete() }", "() async throws { try await deleteAndReset() }", "deleteAndReset()")]
+# Those that no longer compile, by a text that both they and their upgrade step have.
 GONE = ["Simulation(seed:", "NodeSimulation("]
 
 
@@ -30,15 +30,14 @@ def git(*arguments):
 def unpack(release):
     """The release's tree, with today's package in it. Files keep their times, so that a second build is short."""
     TREE.mkdir(parents=True, exist_ok=True)
-    subprocess.run(["tar", "-x", "-C", TREE], input=git("archive", release, "README.md", "docs", "Examples", "Tests"), check=True)
+    subprocess.run(["tar", "-x", "-C", TREE], input=git("archive", release), check=True)
     for name in ("Sources", "CSources", "Tests/Simulation", "Tests/Unit"):
         shutil.rmtree(TREE / name, ignore_errors=True)
         shutil.copytree(ROOT / name, TREE / name, symlinks=True)
     shutil.copy2(ROOT / "Package.swift", TREE)
-    for file, old, new, step in EDITS:
-        text = (TREE / file).read_text()
-        assert old in text and step in STEPS, f"the edit of {file} is outdated, or lacks its upgrade step"
-        (TREE / file).write_text(text.replace(old, new))
+    # The tutorial's own manifest has this trait.
+    manifest = TREE / "Examples/Package.swift"
+    manifest.write_text(manifest.read_text().replace("traits: [", 'traits: ["HTTP", '))
 
 
 def run_examples(cyclades):
@@ -77,7 +76,11 @@ def compile_catalogs(release):
         for example in re.findall(r"^```swift\n(.*?)^```$", page, re.MULTILINE | re.DOTALL):
             if any(text in example and text in STEPS for text in GONE):
                 continue
-            (TREE / "main.swift").write_text(example)
+            edited = example
+            for old, new, step in EDITS:
+                assert step in STEPS, f"the changelog has no step with {step}"
+                edited = edited.replace(old, new)
+            (TREE / "main.swift").write_text(edited)
             command = ["swiftc", "-emit-sil", "-o", os.devnull, "-swift-version", "6", *modules.search_flags, TREE / "main.swift"]
             if subprocess.run(command, check=False).returncode != 0:
                 yield f"an example of {path} does not compile"
@@ -88,7 +91,7 @@ def lost_words(release, cyclades):
     text = "".join(page.read_text() for page in pages) + "".join(page.split("## Topics")[0] for page in catalogs(release).values())
     code = " ".join(re.findall(r"```.*?```|`[^`\n]+`", text, re.DOTALL))
 
-    declared = r"public (\w+(\(set\))? )*(func|var|let|struct|class|enum|protocol|actor|typealias) \w+"
+    declared = r"public (?!import)(\w+(\(set\))? )*(func|var|let|struct|class|enum|protocol|actor|typealias) \w+"
     before = {line.split()[-1] for line in git("grep", "-hoP", declared, release, "--", "Sources/*.swift").decode().splitlines()}
     now = set(re.findall(r"\w+", "".join(file.read_text() for file in (ROOT / ".ci/api").iterdir())))
     # Plain words are also the names of other things.
@@ -101,7 +104,8 @@ def lost_words(release, cyclades):
 
     known = set(flags([json.loads(subprocess.check_output([cyclades, "--experimental-dump-help"]))["command"]]))
     sources = git("grep", "-h", "", release, "--", "Sources/CycladesCommand", "Sources/CycladesTools").decode()
-    properties = {re.sub("[A-Z]", lambda letter: "-" + letter[0].lower(), name) for name in re.findall(r"var (\w+)", sources)}
+    options = re.findall(r"@(?:Option|Flag)\b.*?var (\w+)", sources, re.DOTALL)
+    properties = {re.sub("[A-Z]", lambda letter: "-" + letter[0].lower(), name) for name in options}
     ours = {f"--{name}" for name in properties | set(re.findall(r'customLong\("([\w-]+)', sources))}
     lines = re.findall(r"\bcyclades (?:.*\\\n)*[^`|\n]*|`--[^`]*", code)
     lost = (set(re.findall(r"--[a-z][\w-]*", " ".join(lines))) & ours) - known

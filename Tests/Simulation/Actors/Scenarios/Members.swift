@@ -21,6 +21,8 @@ distributed actor OldMember: DurableActor {
     {
       return false
     }
+    // Rivals meet a claim whose method is still running.
+    _ = try await actorSystem.actor(OldMember.self, "bystander").address()
     state.email = email
     return true
   }
