@@ -23,7 +23,10 @@ done
 cat >"$built/wire.modulemap" <<MAP
 module CCycladesWire { header "$PWD/CSources/Wire/include/CCycladesWire.h" export * }
 MAP
-swiftc -g "$level" -module-name CycladesPaxos -package-name cyclades -parse-as-library -swift-version 6 \
+swiftc -module-name CycladesPlanted -package-name cyclades -parse-as-library -emit-module -wmo -c \
+  Sources/CycladesPlanted/Planted.swift -o "$built/CycladesPlanted.o"
+objects+=("$built/CycladesPlanted.o")
+swiftc -g "$level" -I "$built" -module-name CycladesPaxos -package-name cyclades -parse-as-library -swift-version 6 \
   -sanitize=fuzzer,address -suppress-warnings \
   -enable-upcoming-feature MemberImportVisibility \
   -enable-upcoming-feature InternalImportsByDefault -enable-experimental-feature Lifetimes \
