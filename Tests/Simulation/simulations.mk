@@ -39,7 +39,7 @@ simulate-transactions: built-checks ## Compare TRANSACTION_SEEDS runs of scripts
 # A seed of whole nodes takes two seconds, so these are tried first. Replace one that no longer finds its bug
 # with the seed that the search then prints.
 KNOWN_SEEDS ?= delayIsSkew=49 keepsSilentLinks=2 mixesIdentities=1 repeatsPulls=4 \
-  backupFailsOnNewLayout=10 cutIgnoresLocks=19 cutsAtLeaves=2 expiryUnderLock=141 forgetsEarly=7 \
+  backupFailsOnNewLayout=10 cutIgnoresLocks=19 cutsAtLeaves=2 expiryUnderLock=6 forgetsEarly=7 \
   forgetsEvictions=45 scanIgnoresLocks=3 splitIgnoresLocks=39 staleIncarnation=56 unlockOnTimeout=3
 
 BUGS := --scratch-path .build/bugs --traits Scripts

@@ -51,8 +51,8 @@ extension TransactionWorkload {
     for round in 0..<4 {
       let start = round == 0 ? zip(keys, lifetimes).map { ["SET", $0, "100", "PX", $1] } : []
       let end = round == 3 ? [["DEL"] + keys] : []
-      client.send([["MULTI"]] + start + keys.map { ["INCR", $0] } + end + [["EXEC"]]) {
-        [self] replies in
+      let writes = keys.map { ["INCR", $0] } + (redoesCommits ? keys.map { ["LPOP", $0] } : [])
+      client.send([["MULTI"]] + start + writes + end + [["EXEC"]]) { [self] replies in
         guard outcome(of: replies?.last) == .done, round == 0 || last != nil else {
           return last = nil
         }

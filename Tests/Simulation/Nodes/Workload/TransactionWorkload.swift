@@ -40,6 +40,9 @@ package final class TransactionWorkload: Workload {
   private let overwrites = OverwriteCheck()
   /// Whether sessions are opened for a slot range, as those of jobs are.
   private let anchorsSessions: Bool
+  /// Whether the transactions on counters hold commands that fail. Their commits then run the
+  /// commands again, where others install the values that were prepared.
+  let redoesCommits: Bool
   /// Once the workload is ending: the keys whose final values are still to be read.
   private var unread: [Int]?
 
@@ -55,6 +58,7 @@ package final class TransactionWorkload: Workload {
   package init(keys: Int, seed: UInt64) {
     (random, active, keyCount) = (SplitMix(seed: seed), (0..<keys).map { ($0, 0) }, keys)
     anchorsSessions = seed % 4 == 0
+    redoesCommits = seed % 8 == 1
   }
 
   /// Ends the random requests. Clients then read all keys once.
