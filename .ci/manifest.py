@@ -1,5 +1,6 @@
 """Reads a Package.swift through `swift package dump-package`."""
 
+import glob
 import json
 import os
 import subprocess
@@ -24,7 +25,8 @@ class Target:
     flags: list[str]
 
     def files(self, pattern: str) -> list[Path]:
-        return sorted(self.folder.rglob(pattern))
+        """Also those of linked folders, which SwiftPM compiles and `rglob` skips."""
+        return sorted(self.folder / name for name in glob.glob(f"**/{pattern}", root_dir=self.folder, recursive=True))
 
     @property
     def is_swift(self) -> bool:
