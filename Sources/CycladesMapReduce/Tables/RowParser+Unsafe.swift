@@ -325,8 +325,12 @@ internal import CCycladesRows
       .split { $0 == .lineFeed || $0 == .carriageReturn }
       .map { $0.split(separator: dialect.separator, omittingEmptySubsequences: false) }
     let areMarks = lines.joined().allSatisfy { $0.count == 1 || !$0.contains(.quote) }
-    guard lines.allSatisfy({ $0.count == columnCount }), areMarks || dialect.separator == .tab
-    else { return }
+    guard lines.allSatisfy({ $0.count == columnCount }) else { return }
+    // In real text of a few lines, the commas may fall into place by chance, but hardly the numbers.
+    let numbers = lines.map { $0.map { Double(String(decoding: $0, as: UTF8.self)) != nil } }
+    let areAlike = numbers[0].contains(true) && numbers.allSatisfy { $0 == numbers[0] }
+    let areMany = lines.count * (columnCount - 1) >= 16
+    guard areMarks || areAlike || areMany || dialect.separator == .tab else { return }
     let message =
       "\(unsafe excerpt(text, shape)) may be one row with a quoted field, or \(lines.count) rows; "
       + "choose with --quoting doubled or --quoting off"

@@ -51,6 +51,9 @@ class RightResultTest(JobTest):
     def test_rows_with_two_readings(self):
         self.refuses("k,n,v\na,2,100\na,250\na,1,50\n", "groupby --sum n", "line 3", "--short-rows")
         self.refuses('k,t,v\na,x,1\na,",2\na,y,4\na,",8\n', "groupby --sum v", "line 3", "--quoting")
+        for between in ("", "a,y,4\n", "a,y,\n" * 8):
+            self.refuses(f'k,t,v\na,x,1\na,"Bob,2\n{between}a,Di",8\n', "groupby --sum v", "line 3", "--quoting")
+        self.assertEqual(self.rows('k,t,v\na,x,1\n2,"12 Main St,Oslo\n0150,Norway",8\n', "groupby --sum v"), ["9"])
 
     def test_a_word_that_may_be_missing(self):
         self.refuses("c\nDE\nNA\nFR\n", "groupby --distinct c", "line 3", "--missing")
