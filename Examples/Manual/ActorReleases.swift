@@ -51,6 +51,18 @@ distributed actor OldContact: DurableActor {
   distributed func rename(_ name: String) { state.name = name }
 }
 
+func simulateFaults(seed: UInt64) throws {
+  try ActorSimulation.run([Contact.self], seed: seed) { simulation in
+    while simulation.now < .seconds(10) {
+      // Amid faults, a call may fail.
+      _ = try? await simulation.cluster.actor(Contact.self, "a").greeting()
+      await simulation.sleep(for: .milliseconds(100))
+    }
+    await simulation.endFaults()
+    print(try await simulation.cluster.actor(Contact.self, "a").greeting())
+  }
+}
+
 func simulateRollout(seed: UInt64) throws {
   try ActorSimulation.run(from: .init([OldContact.self]), to: .init([Contact.self]), seed: seed) {
     simulation in

@@ -51,7 +51,9 @@ package struct MapReduceCommand: ParsableCommand {
 extension MapReduceCommand {
   /// Gets every word that is no subcommand.
   struct Unknown: ParsableCommand {
-    static let configuration = CommandConfiguration(shouldDisplay: false)
+    static let configuration = CommandConfiguration(
+      usage: "cyclades mapreduce JOB ...; 'cyclades mapreduce --help' lists the jobs",
+      shouldDisplay: false)
 
     @Argument(parsing: .allUnrecognized, help: .private)
     var words: [String] = []
