@@ -40,7 +40,7 @@ simulate-transactions: built-checks ## Compare TRANSACTION_SEEDS runs of scripts
 # with the seed that the search then prints.
 KNOWN_SEEDS ?= delayIsSkew=49 keepsSilentLinks=2 mixesIdentities=1 repeatsPulls=4 \
   backupFailsOnNewLayout=10 cutIgnoresLocks=19 cutsAtLeaves=2 expiryUnderLock=6 forgetsEarly=7 \
-  forgetsEvictions=45 scanIgnoresLocks=3 splitIgnoresLocks=39 staleIncarnation=56 unlockOnTimeout=3
+  forgetsEvictions=45 scanIgnoresLocks=3 splitIgnoresLocks=39 staleIncarnation=106 unlockOnTimeout=3
 
 BUGS := --scratch-path .build/bugs --traits Scripts
 BUG_TESTS := $(foreach name,Actors Paxos Replicated Replication Simulator,$(name) Slow$(name)) MediumReplication

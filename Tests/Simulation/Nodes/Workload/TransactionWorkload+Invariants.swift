@@ -46,13 +46,17 @@ extension TransactionWorkload {
   /// Increments counters while they expire. Each must go on, or start again at 1.
   func checkExpiry(_ client: PipelineClient) {
     let keys = (0..<3).map { _ in "counter:\(nextNumber())" }
-    let lifetimes = keys.map { _ in "\(1 + random.index(below: 4 << random.index(below: 4)))" }
+    let (rounds, span) = redoesCommits ? (12, 16) : (4, 4)
+    let lifetimes = keys.map { _ in "\(1 + random.index(below: span << random.index(below: 4)))" }
+    let writes = keys.map { ["INCR", $0] } + (redoesCommits ? keys.map { ["LPOP", $0] } : [])
     var last: [Int]?
-    for round in 0..<4 {
+    func send(_ round: Int) {
       let start = round == 0 ? zip(keys, lifetimes).map { ["SET", $0, "100", "PX", $1] } : []
-      let end = round == 3 ? [["DEL"] + keys] : []
-      let writes = keys.map { ["INCR", $0] } + (redoesCommits ? keys.map { ["LPOP", $0] } : [])
-      client.send([["MULTI"]] + start + writes + end + [["EXEC"]]) { [self] replies in
+      let isLast = round == rounds - 1
+      client.send([["MULTI"]] + start + writes + (isLast ? [["DEL"] + keys] : []) + [["EXEC"]]) {
+        [self] replies in
+        // A pipeline's rounds mostly run at one instant, so no key would expire among them.
+        if redoesCommits, !isLast, replies != nil { send(round + 1) }
         guard outcome(of: replies?.last) == .done, round == 0 || last != nil else {
           return last = nil
         }
@@ -63,6 +67,7 @@ extension TransactionWorkload {
         last = Array(counts)
       }
     }
+    for round in 0..<(redoesCommits ? 1 : rounds) { send(round) }
   }
 
   /// Nothing may change while a backup holds the shards.
