@@ -2,14 +2,14 @@
 ///
 /// It is the only source of randomness in the protocol and its simulator, so a seed determines a
 /// whole run. The store's replicated state depends on the sequence too, so it never changes.
-package struct SplitMix: RandomNumberGenerator, Sendable {
+@usableFromInline package struct SplitMix: RandomNumberGenerator, Sendable {
   private var state: UInt64
 
   /// Makes a generator from a seed.
-  package init(seed: UInt64) { state = seed }
+  @usableFromInline package init(seed: UInt64) { state = seed }
 
   /// The next 64 random bits.
-  package mutating func next() -> UInt64 {
+  @usableFromInline package mutating func next() -> UInt64 {
     state &+= 0x9E37_79B9_7F4A_7C15
     var z = state
     z = (z ^ (z >> 30)) &* 0xBF58_476D_1CE4_E5B9

@@ -3,18 +3,20 @@ internal import CCycladesWire
 /// The header of a frame, with its encoding and verification.
 ///
 /// `CSources/Wire/include/CCycladesWire.h` shows the layout and explains each field.
-package struct WireHeader: Sendable {
+///
+/// `@usableFromInline` lets the optimiser inline into other modules, which `package` alone does not.
+@usableFromInline package struct WireHeader: Sendable {
   /// The size of every header in bytes.
-  package static let byteCount = Int(CYC_WIRE_HEADER_SIZE)
+  @usableFromInline package static let byteCount = Int(CYC_WIRE_HEADER_SIZE)
 
   var fields = cyc_wire_header()
 
   /// The type of a frame.
-  package struct Kind: RawRepresentable, Hashable, Sendable {
+  @usableFromInline package struct Kind: RawRepresentable, Hashable, Sendable {
     /// The number on the wire.
-    package var rawValue: UInt8
+    @usableFromInline package var rawValue: UInt8
     /// Makes a kind from its number on the wire.
-    package init(rawValue: UInt8) { self.rawValue = rawValue }
+    @usableFromInline package init(rawValue: UInt8) { self.rawValue = rawValue }
     init(_ kind: cyc_wire_kind) { rawValue = UInt8(truncatingIfNeeded: kind.rawValue) }
 
     /// The first frame of a connection.
@@ -183,27 +185,27 @@ package struct WireHeader: Sendable {
 
 extension WireHeader {
   /// The size of the whole frame in bytes.
-  package var frameByteCount: Int { Int(fields.size) }
+  @usableFromInline package var frameByteCount: Int { Int(fields.size) }
   /// The size of the body in bytes.
-  package var bodyByteCount: Int { Int(fields.size) - WireHeader.byteCount }
+  @usableFromInline package var bodyByteCount: Int { Int(fields.size) - WireHeader.byteCount }
   /// The type of the frame.
-  package var kind: Kind { Kind(rawValue: fields.kind) }
+  @usableFromInline package var kind: Kind { Kind(rawValue: fields.kind) }
   /// Flags whose meaning depends on the kind.
-  package var flags: UInt16 {
+  @usableFromInline package var flags: UInt16 {
     get { fields.flags }
     set { fields.flags = newValue }
   }
   /// The hash of the cluster's name.
-  package var cluster: UInt64 { fields.cluster }
+  @usableFromInline package var cluster: UInt64 { fields.cluster }
   /// The Paxos group.
-  package var group: UInt32 { fields.group }
+  @usableFromInline package var group: UInt32 { fields.group }
   /// The number of the membership that the sender acts in.
-  package var configuration: UInt32 {
+  @usableFromInline package var configuration: UInt32 {
     get { fields.configuration }
     set { fields.configuration = newValue }
   }
   /// The ballot.
-  package var ballot: Ballot {
+  @usableFromInline package var ballot: Ballot {
     get { Ballot(round: fields.round, node: NodeID(fields.node)) }
     set {
       fields.round = newValue.round
@@ -211,37 +213,37 @@ extension WireHeader {
     }
   }
   /// The node that encoded the frame; for an entry, its proposer.
-  package var sender: NodeID {
+  @usableFromInline package var sender: NodeID {
     get { NodeID(fields.sender) }
     set { fields.sender = newValue.rawValue }
   }
   /// A slot whose meaning depends on the kind.
-  package var slot: Slot {
+  @usableFromInline package var slot: Slot {
     get { fields.slot }
     set { fields.slot = newValue }
   }
   /// A commit index whose meaning depends on the kind.
-  package var commit: Slot {
+  @usableFromInline package var commit: Slot {
     get { fields.commit }
     set { fields.commit = newValue }
   }
   /// The log time of an entry, in milliseconds since 1970.
-  package var time: UInt64 {
+  @usableFromInline package var time: UInt64 {
     get { fields.time }
     set { fields.time = newValue }
   }
   /// A value whose meaning depends on the kind.
-  package var token: UInt64 {
+  @usableFromInline package var token: UInt64 {
     get { fields.token }
     set { fields.token = newValue }
   }
   /// A state digest, in the kinds that carry one; otherwise zero.
-  package var chain: UInt64 {
+  @usableFromInline package var chain: UInt64 {
     get { fields.chain }
     set { fields.chain = newValue }
   }
   /// The checksum of the body; set by `seal`.
-  package var bodyChecksum: Checksum {
+  @usableFromInline package var bodyChecksum: Checksum {
     get { Checksum(low: fields.body_low, high: fields.body_high) }
     set {
       fields.body_low = newValue.low
@@ -249,12 +251,12 @@ extension WireHeader {
     }
   }
   /// The number of entries or requests in the body.
-  package var count: UInt32 {
+  @usableFromInline package var count: UInt32 {
     get { fields.count }
     set { fields.count = newValue }
   }
   /// A second value whose meaning depends on the kind.
-  package var extra: UInt64 {
+  @usableFromInline package var extra: UInt64 {
     get { fields.extra }
     set { fields.extra = newValue }
   }

@@ -4,37 +4,37 @@ internal import CycladesStateMachine
 /// family of replies and the documentation are made. `Command.all` lists them.
 public final class Command: Sendable {
   /// What a command does to data and when it may run; the names are Redis' own.
-  package struct Flags: OptionSet, Hashable, Sendable {
+  @usableFromInline package struct Flags: OptionSet, Hashable, Sendable {
     /// The bits of the set.
-    package let rawValue: UInt16
+    @usableFromInline package let rawValue: UInt16
     /// Makes a set from its bits.
-    package init(rawValue: UInt16) { self.rawValue = rawValue }
+    @usableFromInline package init(rawValue: UInt16) { self.rawValue = rawValue }
     /// Changes data, or may.
-    package static let write = Flags(rawValue: 1 << 0)
+    @usableFromInline package static let write = Flags(rawValue: 1 << 0)
     /// Never changes data: may be answered without an entry in the log.
-    package static let readOnly = Flags(rawValue: 1 << 1)
+    @usableFromInline package static let readOnly = Flags(rawValue: 1 << 1)
     /// May allocate, so it is rejected when memory is full.
-    package static let denyOOM = Flags(rawValue: 1 << 2)
+    @usableFromInline package static let denyOOM = Flags(rawValue: 1 << 2)
     /// Not allowed in scripts.
-    package static let noScript = Flags(rawValue: 1 << 3)
+    @usableFromInline package static let noScript = Flags(rawValue: 1 << 3)
     /// Allowed while the data is loading.
-    package static let loading = Flags(rawValue: 1 << 4)
+    @usableFromInline package static let loading = Flags(rawValue: 1 << 4)
     /// Allowed where data may be stale.
-    package static let stale = Flags(rawValue: 1 << 5)
+    @usableFromInline package static let stale = Flags(rawValue: 1 << 5)
     /// O(1) or O(log n).
-    package static let fast = Flags(rawValue: 1 << 6)
+    @usableFromInline package static let fast = Flags(rawValue: 1 << 6)
     /// Allowed before authentication.
-    package static let noAuth = Flags(rawValue: 1 << 7)
+    @usableFromInline package static let noAuth = Flags(rawValue: 1 << 7)
     /// Allowed while a script blocks the server.
-    package static let allowBusy = Flags(rawValue: 1 << 8)
+    @usableFromInline package static let allowBusy = Flags(rawValue: 1 << 8)
     /// Blocks when there is nothing to return yet.
-    package static let blocking = Flags(rawValue: 1 << 9)
+    @usableFromInline package static let blocking = Flags(rawValue: 1 << 9)
     /// The positions of its keys depend on its arguments.
-    package static let movableKeys = Flags(rawValue: 1 << 10)
+    @usableFromInline package static let movableKeys = Flags(rawValue: 1 << 10)
     /// Concerns publish and subscribe.
-    package static let pubsub = Flags(rawValue: 1 << 11)
+    @usableFromInline package static let pubsub = Flags(rawValue: 1 << 11)
     /// Runs a script.
-    package static let script = Flags(rawValue: 1 << 12)
+    @usableFromInline package static let script = Flags(rawValue: 1 << 12)
   }
 
   /// The positions of the keys among the arguments; the command's name is argument 0.
@@ -76,7 +76,7 @@ public final class Command: Sendable {
   }
 
   /// How the replies of the parts of a command become one reply.
-  package enum Join: Hashable, Sendable {
+  @usableFromInline package enum Join: Hashable, Sendable {
     /// Integers are added up.
     case sum
     /// Array elements go back to the positions of their keys.
@@ -90,7 +90,7 @@ public final class Command: Sendable {
   }
 
   /// Where a command is executed.
-  package enum Scope: Hashable, Sendable {
+  @usableFromInline package enum Scope: Hashable, Sendable {
     /// The server that has the connection.
     case server
     /// One shard; all keys must be in it.
@@ -104,7 +104,7 @@ public final class Command: Sendable {
   }
 
   /// The group under which Redis documents a command.
-  package enum Group: String, Sendable {
+  @usableFromInline package enum Group: String, Sendable {
     case string, bitmap, generic, server, connection, cluster, hash, list, set, stream, hyperloglog,
       geo
     case transactions, pubsub, scripting
@@ -112,7 +112,7 @@ public final class Command: Sendable {
   }
 
   /// The number that stands for the command in the log. Never reused and never changed.
-  package let code: UInt16
+  @usableFromInline package let code: UInt16
   /// The name, in lower case.
   public let name: String
   /// The number of arguments, including the name; negative if it is a minimum.
@@ -122,17 +122,17 @@ public final class Command: Sendable {
   /// The subcommands, in lower case, of a container command.
   package let subcommands: [String]
   /// What the command does to data.
-  package let flags: Flags
+  @usableFromInline package let flags: Flags
   /// Where its keys are; `nil` when it has none.
   package let keys: KeySpec?
   /// Whether `keys` is set. Comparing that with `nil` would copy it.
-  package let hasKeySpec: Bool
+  @usableFromInline package let hasKeySpec: Bool
   /// Whether it has real keys, as opposed to sharded channels, which are only routed like keys.
-  package var hasKeys: Bool { hasKeySpec && group != .pubsub }
+  @usableFromInline package var hasKeys: Bool { hasKeySpec && group != .pubsub }
   /// Where it is executed.
-  package let scope: Scope
+  @usableFromInline package let scope: Scope
   /// Its group in the documentation.
-  package let group: Group
+  @usableFromInline package let group: Group
   /// The Redis version that introduced it.
   package let since: String
   /// The cluster version from which replicas execute it.
@@ -153,7 +153,7 @@ public final class Command: Sendable {
   /// The handler; `nil` for a command that the server executes.
   let run: Handler?
   /// Whether a shard executes it, and not the server.
-  package var runsInShard: Bool { run != nil }
+  @usableFromInline package var runsInShard: Bool { run != nil }
   /// How a command can allocate more than its arguments and the current values take.
   enum Growth: Equatable, Sendable {
     /// Up to the offset in its second argument, in units of which `perByte` make a byte.
@@ -236,11 +236,11 @@ public final class Command: Sendable {
   }
 
   /// Whether the command may be answered from the applied state, without an entry in the log.
-  package var isReadOnly: Bool { flags.contains(.readOnly) }
+  @usableFromInline package var isReadOnly: Bool { flags.contains(.readOnly) }
 
   /// Whether the command, outside a transaction, always bypasses the log. It scans all keys, which
   /// only one replica should do.
-  package var avoidsLog: Bool {
+  @usableFromInline package var avoidsLog: Bool {
     switch scope {
     case .everyShard: isReadOnly
     case .scan: true
@@ -311,14 +311,14 @@ public final class Command: Sendable {
 }
 
 /// The positions of a request's keys, in order.
-package struct KeyPositions: Sequence, IteratorProtocol {
+@usableFromInline package struct KeyPositions: Sequence, IteratorProtocol {
   var extra: Int?
   var position = 0
   var end = 0
   var step = 1
 
   /// The next position.
-  package mutating func next() -> Int? {
+  @usableFromInline package mutating func next() -> Int? {
     if let first = extra {
       extra = nil
       return first

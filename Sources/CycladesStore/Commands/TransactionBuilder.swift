@@ -109,7 +109,7 @@ extension Command {
 
   /// Whether the command blocks when there is nothing to return. A shard replies with a null at
   /// once; the server does the waiting.
-  package var isBlocking: Bool { flags.contains(.blocking) }
+  @usableFromInline package var isBlocking: Bool { flags.contains(.blocking) }
 
   /// The position of the BLOCK option of XREAD or XREADGROUP.
   package func blockPosition(_ arguments: borrowing Arguments) -> Int? {
