@@ -67,6 +67,7 @@ private final class TypedBatches: BatchMapper {
     }
     guard let reader else { return }
     let (cells, body) = (reader.cells, table == 0 ? code.row : code.secondRow)
+    let rules = cells.nested
     let direct = reader.direct
     reader.beginBatch()
     try memory.counting {
@@ -74,8 +75,8 @@ private final class TypedBatches: BatchMapper {
       batch.visitAll(memory) { number in
         cells.move(to: number)
         direct.move(to: number)
-        do { try body(reader) } catch { throw cells.doubt.take() ?? error }
-        if cells.doubt != nil, let doubt = cells.doubt.take() { throw doubt }
+        do { try body(reader) } catch { throw rules.doubt.take() ?? error }
+        if rules.doubt != nil, let doubt = rules.doubt.take() { throw doubt }
       }
     }
     if let doubt = cells.doubt {

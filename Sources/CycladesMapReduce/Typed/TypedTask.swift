@@ -26,8 +26,13 @@ extension JobRegistry {
         let sink = try PairSink<Job.Key, Job.Value>(
           work, joinKeys: joinKeys, combine: combiner(of: Job.self))
         var map = TypedMap { try sink.flush(isLast: $0) }
-        map.row = { reader in
-          try sink.map(reader) { try task.state.job.map(decode(reader), emit: $0) }
+        // Chosen once, because asking for each row costs a simple job several percent.
+        if sink.stagesRows || sink.joinKeys != nil {
+          map.row = { reader in
+            try sink.map(reader) { try task.state.job.map(decode(reader), emit: $0) }
+          }
+        } else {
+          map.row = { reader in try task.state.job.map(decode(reader)) { try sink.emit($0, $1) } }
         }
         map.secondRow = { reader in
           try sink.map(reader) {
