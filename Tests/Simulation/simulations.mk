@@ -38,7 +38,7 @@ simulate-transactions: built-checks ## Compare TRANSACTION_SEEDS runs of scripts
 
 # A seed of whole nodes takes two seconds, so these are tried first. Replace one that no longer finds its bug
 # with the seed that the search then prints.
-KNOWN_SEEDS ?= delayIsSkew=49 keepsSilentLinks=2 mixesIdentities=1 repeatsPulls=4 \
+KNOWN_SEEDS ?= delayIsSkew=49 keepsSilentLinks=2 mixesIdentities=3 repeatsPulls=4 \
   backupFailsOnNewLayout=10 cutIgnoresLocks=19 cutsAtLeaves=2 expiryUnderLock=6 forgetsEarly=7 \
   forgetsEvictions=45 scanIgnoresLocks=3 splitIgnoresLocks=39 staleIncarnation=106 unlockOnTimeout=3
 

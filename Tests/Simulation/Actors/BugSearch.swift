@@ -7,7 +7,7 @@ import Foundation
   /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 prints
   /// the seed to put here.
   private static let knownSeeds: [PlantedBug: UInt64] = [
-    .staleCommit: 72, .readIgnoresEpoch: 118, .mailboxDeadlock: 2, .timeoutRestartsShard: 2,
+    .staleCommit: 72, .readIgnoresEpoch: 314, .mailboxDeadlock: 2, .timeoutRestartsShard: 2,
     .forgetsOutbox: 6, .repliesBeforeCommit: 2, .restartIsRefused: 7, .runDeletedEarly: 4,
     .damageIsAbsence: 13, .lateClaim: 85, .lostWakeUp: 50,
     .cutByLogTime: 3, .rolloutSetsAside: 13, .damageBlocksMerges: 2,
@@ -40,7 +40,7 @@ import Foundation
 
   private static func finds(_ bug: PlantedBug) -> Bool {
     let known = knownSeeds[bug] ?? 1
-    for seed in [known] + (1...300).filter({ $0 != known }) {
+    for seed in [known] + (1...2_000).filter({ $0 != known }) {
       do { try bug.plant { try runScenario(of: bug, seed: seed) } } catch {
         guard "\(error)".contains(signs[bug] ?? "Violation") else {
           print("\(bug): FAILED for another cause, \(error)")

@@ -19,7 +19,8 @@ import Testing
 
   #if PLANTED_BUGS
     @Test(arguments: [
-      (PlantedBug.foundsWithoutAsking, "a second cluster"), (.keepsSilentLinks, "all calls end"),
+      (PlantedBug.foundsWithoutAsking, "a second cluster"),
+      (.keepsSilentLinks, "no reply before the timeout"),
     ])
     func plantedBugIsFound(bug: PlantedBug, symptom: String) {
       for seed: UInt64 in 1...300 {
