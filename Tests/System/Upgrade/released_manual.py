@@ -35,9 +35,9 @@ def unpack(release):
         shutil.rmtree(TREE / name, ignore_errors=True)
         shutil.copytree(ROOT / name, TREE / name, symlinks=True)
     shutil.copy2(ROOT / "Package.swift", TREE)
-    # The tutorial's own manifest has this trait.
+    # The tutorial's own manifest and `make tour` have these traits.
     manifest = TREE / "Examples/Package.swift"
-    manifest.write_text(manifest.read_text().replace("traits: [", 'traits: ["HTTP", '))
+    manifest.write_text(manifest.read_text().replace("traits: [", 'traits: ["HTTP", "Compression", '))
 
 
 def run_examples(cyclades):
