@@ -76,6 +76,8 @@ class App:
         variables = {"CLUSTER": "documents", "PEERS": f"1=127.0.0.1:{free_port()}", "NODE": "1", "DATA": str(folder)}
         self.environment = os.environ | {f"CYCLADES_{name}": value for name, value in variables.items()}
         first = self.start("write 0 300", {})
+        # Runs are written in the background, and a stop does not wait for them.
+        wait_for(lambda: self.answer(first) and list(folder.glob("run-*")), "the writes and a run", 120)
         first.stdin.close()
         assert first.wait(120) == 0 and list(folder.glob("run-*")), first.log.read_text()
         second = self.start(f"write 300 {self.COUNT}", {})
