@@ -369,6 +369,7 @@ let package = Package(
       [
         "CycladesActorTesting", "CycladesOperations", "CycladesPaxos", "CycladesReplication",
         "CycladesState", "CycladesSupport", "CycladesTransport", "CycladesActors",
+        "CycladesReplicated",
         "CycladesPlanted", logging, metrics, metricsTestKit, tracing, inMemoryTracing,
       ]),
     tests(
@@ -476,7 +477,11 @@ if extras.contains("benchmarks") {
       "Benchmarks/count-allocations",
       core + ["CountAllocations", "CycladesClient", "CycladesReplicated", "FastCodableMacro"]),
     program(
-      "Benchmarks/ladder", core + ["CycladesActors", "CycladesPaxos", "FastCodableMacro", logging],
+      "Benchmarks/ladder",
+      core + [
+        "CycladesActors", "CycladesOperations", "CycladesPaxos", "CycladesReplicated",
+        "FastCodableMacro", logging,
+      ],
       macro),
     program("Benchmarks/large-state", ["CycladesReplicated", logging]),
     program(

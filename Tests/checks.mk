@@ -58,6 +58,7 @@ actors: built-examples ## Check durable actors while their processes are killed 
 	python3 Tests/System/Actors/processes.py $(EXAMPLES)/ActorWorker --faults $(FAULTS)
 	PYTHONPATH=Tests/System/Fencing python3 Tests/System/Actors/crashes.py $(EXAMPLES)/ActorWorker
 	python3 Tests/System/Actors/scaling.py $(EXAMPLES)/ActorWorker
+	python3 Tests/System/Actors/forks.py $(EXAMPLES)/ActorWorker
 
 deploys: built-examples ## Check that rolling restarts, a join and a leave repeat no method and fail no call; ARGS="--rounds 2".
 	python3 Tests/System/Actors/deploys.py $(EXAMPLES)/ActorWorker $(ARGS)

@@ -149,6 +149,9 @@ if let id = UInt32(words[2]) {
 } else {
   configuration = try ReplicatedConfiguration(environment: ProcessInfo.processInfo.environment)
 }
+if let count = ProcessInfo.processInfo.environment["REACTORS"].flatMap({ Int($0) }) {
+  configuration.reactors = count
+}
 
 if words[1] == "source" {
   let source = try await Replicated.start(Source(), configuration)
@@ -198,6 +201,10 @@ report("started")
 let clientCount = ProcessInfo.processInfo.environment["CLIENTS"].flatMap { Int($0) } ?? 4
 let clients = (0..<clientCount).map { _ in Task { await moveMoney(cluster) } }
 while let line = await nextLine() {
+  if line == "groups" {
+    report("groups \(Set(try await cluster.status().shards.map(\.group)).count)")
+    continue
+  }
   if line == "settle" {
     // An update without values waits for all moves.
     let nodes = try? await cluster.nodes()

@@ -7,7 +7,7 @@ import CycladesTesting
 import CycladesTransport
 
 /// Runs an app's actors on a simulated cluster, whose nodes crash, pause, lose their network, join
-/// and leave. Time is virtual, and a seed determines every fault.
+/// and leave, and whose groups fork. Time is virtual, and a seed determines every fault.
 ///
 /// ```swift
 /// try ActorSimulation.run([Account.self], seed: seed) { simulation in
@@ -234,6 +234,8 @@ public final class ActorSimulation: @unchecked Sendable {
       try RunDamage.spoilLargestRun(of: shard, in: "\(nodes.folder)/\(id)")
     }
   }
+
+  package var groupCount: Int { nodes.groupCount }
 
   /// The most runs of any replica.
   package var runCountMax: Int { nodes.runCountMax }

@@ -46,6 +46,11 @@ final class FaultyShardAccess: ShardAccess {
 
   var usesLatestFormats: Bool { base.usesLatestFormats }
   var runStatus: RunStatus { base.runStatus }
+  var layout: KnownLayout { base.layout }
+  var isForking: Bool { base.isForking }
+  var isCalm: Bool { base.isCalm }
+  func request(_ request: LayoutRequest) { base.request(request) }
+  func address(of node: NodeID) -> String? { base.address(of: node) }
   func sendWindow(to node: NodeID) -> Int { base.sendWindow(to: node) }
   func runCounters(of shard: UInt32) -> RunCounters { base.runCounters(of: shard) }
   func isTransferring(shard: UInt32) -> Bool { base.isTransferring(shard: shard) }

@@ -25,6 +25,8 @@ final class SimulatedNodes {
   private(set) var hasFault = false
   /// Whether deploys, joins and leaves are the only faults.
   private let isPlanned: Bool
+  /// False in one seed of eight, whose cluster is as release 0.5.0 founded it.
+  private let sharesGroups: Bool
   let world: World
   private let start: Instant
   let types: ActorTypes
@@ -64,6 +66,7 @@ final class SimulatedNodes {
     next: Rollout.Release?, isPlanned: Bool
   ) throws {
     self.isPlanned = isPlanned
+    sharesGroups = seed % 16 < 14
     rollout = next.map { Rollout(from: (types, options), to: $0) }
     restore = backup.map {
       AppRestore(actorsFrom: $0, types: types.names, options)
@@ -78,6 +81,7 @@ final class SimulatedNodes {
     for id in Self.founders { try boot(id) }
     epoch = nodes[2]!.shards.access.reactor.wallClockMilliseconds
     schedule(after: .seconds(1), injectFault)
+    changeLayout()
     if !isPlanned, options.sealBytes != nil, seed % 4 == 1 {
       damagedNode = Self.founders.randomElement(using: &random)
       damageRuns(of: damagedNode!)
@@ -182,7 +186,7 @@ final class SimulatedNodes {
     let shards = try SimulatedShardNode(
       id, ActorShard(), shards: options.shards, founders: Self.founders, in: world,
       directory: "\(folder)/\(id)", restoring: restore, appVersion: options.appVersion,
-      holdsAppVersion: rollout != nil, logger: logger
+      holdsAppVersion: rollout != nil, sharesGroups: sharesGroups, logger: logger
     ) { [weak self] in self?.failure = $0 }
     let access = FaultyShardAccess(shards.access) { [weak self] shard in
       guard let self, injectsFaults, !isPlanned else { return false }
@@ -258,6 +262,23 @@ final class SimulatedNodes {
   private func duration(_ milliseconds: Range<Int>) -> Duration {
     .milliseconds(Int.random(in: milliseconds, using: &random))
   }
+
+  /// Asks for what load and size would: another group, or leaders elsewhere.
+  private func changeLayout() {
+    schedule(after: duration(200..<6000)) { [unowned self] in
+      guard injectsFaults else { return }
+      let access = nodes[ids.randomElement(using: &random)!]!.shards.access
+      switch Int.random(in: 0..<8, using: &random) {
+      case 0: access.request(.spreadLeaders)
+      case 1: access.request(.gatherLeaders(on: access.node))
+      default: access.request(.groups(atLeast: access.layout.current.groupCount + 1))
+      }
+      changeLayout()
+    }
+  }
+
+  /// The most groups that any node knows of.
+  var groupCount: Int { nodes.values.map(\.shards.access.layout.current.groupCount).max() ?? 0 }
 
   private func damageRuns(of id: NodeID) {
     schedule(after: duration(500..<3000)) { [unowned self] in

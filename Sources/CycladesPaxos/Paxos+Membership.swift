@@ -216,7 +216,7 @@ extension Paxos {
   }
 
   /// Whether a change is proposed and not yet in force.
-  var isChanging: Bool { schedule.next != nil || proposer.change > commit }
+  package var isChanging: Bool { schedule.next != nil || proposer.change > commit }
 
   /// Whether this leader may be the only replica that durably knows the current membership to be in
   /// force. Without this leader, the others would still need the votes of the previous members.

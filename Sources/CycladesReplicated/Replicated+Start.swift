@@ -98,6 +98,8 @@ package protocol RunOwner {
   var liveByteCount: Int { get }
   var bufferedByteCount: Int { get }
   static var fold: RunFold { get }
+  /// Drops what only its present reactor may use, before a copy goes to another group.
+  mutating func forgetCaches()
 }
 
 extension TypedMachine: RunMachine where State: RunOwner {

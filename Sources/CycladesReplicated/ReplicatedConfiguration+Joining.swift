@@ -5,7 +5,8 @@ import Logging
 
 extension ReplicatedConfiguration {
   /// The top half of the fingerprint that a sharded node announces: "SH" and the version of its formats.
-  static let shardedFormat: UInt64 = 0x5348_0001
+  /// In the second, shards share groups.
+  static let shardedFormats: ClosedRange<UInt64> = 0x5348_0001...0x5348_0002
 
   /// With `joinsAutomatically`, the configuration whose `founders` and `isJoining` are what the data
   /// folder or the peers tell. `isNew` says that this call has found a running cluster to join.
@@ -23,7 +24,7 @@ extension ReplicatedConfiguration {
   func checkUnsharded() throws(ReplicationError) {
     guard let suffix = search?.announcement?.suffix,
       let fingerprint = suffix.rawSpan.littleEndianInteger(as: UInt64.self),
-      fingerprint >> 32 == Self.shardedFormat
+      Self.shardedFormats.contains(fingerprint >> 32)
     else { return }
     throw ReplicationError(
       .badConfiguration,

@@ -104,6 +104,8 @@ public struct ReplicatedConfiguration: Sendable {
   package var appVersion: Int?
   /// Whether the app version waits for `ShardAccess.holdAppVersion(false)`.
   package var holdsAppVersion = false
+  /// Whether a new cluster's shards share groups, as those of actors do. Tests clear it to found one as 0.5.0 did.
+  package var sharesGroups = true
   /// What `findCluster` has found for an empty data folder.
   var search: FoundingStart?
   /// Set during a start; see `beginStart`.

@@ -14,11 +14,11 @@ simulate-apps: built-all-tests ## Run SEEDS simulated apps of each kind: actors,
 
 SIMULATE = .build/release/cyclades-checks simulate --first $(FIRST_SEED)
 
-ifneq ($(filter $(NAME),nodes transactions caches apps steady scale all),)
+ifneq ($(filter $(NAME),nodes transactions caches apps actors steady scale all),)
 simulate:
 	@$(call run,simulate-$(NAME))
 else
-simulate: built-checks ## Run SEEDS simulated groups with faults; or ARGS=nodes, transactions, caches, apps, steady, scale or all.
+simulate: built-checks ## Run SEEDS simulated groups with faults; or ARGS=nodes, transactions, caches, apps, actors, steady, scale or all.
 	$(SIMULATE) --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 endif
 
@@ -50,6 +50,10 @@ built-bugs: setup
 	@for product in cyclades-checks actor-bugs; do \
 	  CYCLADES_EXTRAS='bugs checks' $(SWIFT) build -c release --product $$product $(BUGS) -debug-info-format none >&2; done
 	@CYCLADES_TESTED='$(BUG_TESTS)' $(call debug,bugs medium-tests slow-tests,$(BUGS) --product cycladesPackageTests)
+
+simulate-actors: setup ## Run NIGHTLY_SEEDS simulated clusters of actors in an optimised build, each in one of the scenarios.
+	@CYCLADES_EXTRAS='bugs checks' $(SWIFT) build -c release --product actor-bugs $(BUGS) -debug-info-format none >&2
+	SWIFT_DETERMINISTIC_HASHING=1 .build/bugs/release/actor-bugs $(FIRST_SEED) $$(($(FIRST_SEED) + $(NIGHTLY_SEEDS) - 1))
 
 bugs: built-bugs ## Plant each known bug in turn, and print the seed with which a simulator finds it.
 	SWIFT_DETERMINISTIC_HASHING=1 python3 Tests/Simulation/bugs.py find .build/bugs \

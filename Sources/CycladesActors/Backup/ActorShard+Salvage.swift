@@ -6,18 +6,23 @@ extension TypedMachine<ActorShard> {
   /// Continues a stopped shard with what is readable of its runs; `nil` if that is all of them.
   ///
   /// The rows of indexes are dropped, and the next leader fills them anew.
-  func discardDamage(of shard: UInt32, in folder: inout QuorumLoss, at time: UInt64) throws
+  func discardDamage(
+    of shard: UInt32, in group: UInt32, _ folder: inout QuorumLoss, at time: UInt64
+  ) throws
     -> RecoveryReport.Damage?
   {
-    guard try folder.salvage(shard) != nil else { return nil }
+    let own = ShardRuns(shard: Int(shard), machine: self)
+    guard try folder.salvage(own, in: group) != nil else { return nil }
     // The buffered deltas may build on lost rows too.
     amend { _ = $0.seal(compacts: false, at: time) }
-    guard let salvage = try folder.salvage(shard), let before = state.cold else { return nil }
+    guard let salvage = try folder.salvage(own, in: group), let before = state.cold else {
+      return nil
+    }
     var (cold, suspects) = (SealedStates(ActorStates()), [String]())
     // The actors whose index entries are left, and whose states have not come yet.
     var indexed = Set<[UInt8]>()
     let lostRanges = salvage.lostRanges
-    try folder.discardDamage(of: shard, salvage) { key, kind, value, isDoubtful in
+    try folder.discardDamage(of: own, in: group, salvage) { key, kind, value, isDoubtful in
       let name = String(decoding: key, as: UTF8.self)
       if case .expiring(let deadline) = kind, deadline > time, let value {
         let kept = KeptReply(sequence: 0, reply: SmallBytes(value))

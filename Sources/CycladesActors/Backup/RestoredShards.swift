@@ -16,6 +16,8 @@ private struct RestoredShards {
   private var entries: IndexEntries?
 
   private let folder: SeededFolder
+  private let layout: ShardLayout
+  private let appVersion: Int
   /// The buffer at which a shard is sealed. It must not depend on this node's memory.
   private let sealBytes: Int
 
@@ -24,11 +26,14 @@ private struct RestoredShards {
 
   init(in folder: SeededFolder, _ options: ActorOptions, appVersion: Int, time: UInt64) {
     let (own, count) = (folder.groups, options.shards)
+    let layout = folder.layout(ofShards: count)
+    self.layout = layout
+    self.appVersion = appVersion
     self.folder = folder
     self.time = time
     sealBytes = options.sealBytes ?? min(4 << 20, (64 << 20) / count)
     machines = (0..<count).map { shard in
-      guard own.contains(shard) else { return nil }
+      guard own.contains(Int(layout.group(of: UInt32(shard)))) else { return nil }
       let machine = TypedMachine(ActorShard(), appVersion: appVersion)
       machine.amend { $0.upgrade(shardCount: count) }
       return machine
@@ -43,7 +48,8 @@ private struct RestoredShards {
     let shard = key.shard(among: machines.count)
     guard let machine = machines[shard], machine.bufferedByteCount >= sealBytes else { return }
     machine.amend { _ = $0.seal(compacts: false, at: time) }
-    try folder.writeRuns(of: machine, shard)
+    try folder.writeRuns(
+      of: ShardRuns(shard: shard, machine: machine), in: Int(layout.group(of: UInt32(shard))))
   }
 
   mutating func add(_ state: StoredState, of actor: ActorAddress) throws {
@@ -85,16 +91,16 @@ private struct RestoredShards {
   mutating func finish(sourceCount: Int, beforeEach: () throws -> Void) throws {
     while catalogs.count < sourceCount { catalogs.append(IndexCatalog()) }
     let catalog = IndexCatalog.common(to: catalogs)
-    for shard in machines.indices {
-      guard let machine = machines[shard].take() else { continue }
-      try beforeEach()
-      if !catalog.types.isEmpty {
-        machine.amend {
-          $0.indexes = $0.indexes ?? IndexTable()
-          $0.indexes?.catalog = catalog
-        }
+    for case let machine? in machines where !catalog.types.isEmpty {
+      machine.amend {
+        $0.indexes = $0.indexes ?? IndexTable()
+        $0.indexes?.catalog = catalog
       }
-      try folder.write(shard, runsOf: machine) { try machine.snapshot().readAll($0) }
+    }
+    for group in folder.groups where group < layout.groupCount {
+      try folder.write(group, layout, appVersion: appVersion, beforeEach: beforeEach) {
+        [machines] in machines[Int($0)]!
+      }
     }
   }
 }

@@ -23,7 +23,9 @@ final class ActorClient: Sendable {
     }
   }
 
+  /// To any of the client's addresses.
   let link: ClientLink
+  let leaders: LeaderLinks
   private let session = UInt64.random(in: 0 ... .max)
   private let slots: Mutex<[Slots]>
 
@@ -32,9 +34,11 @@ final class ActorClient: Sendable {
   init(_ configuration: ReplicatedClientConfiguration) async throws(ReplicationError) {
     let link = try await Self.connect(configuration)
     self.link = link
+    leaders = LeaderLinks(configuration, shardCount: link.groupCount)
     slots = Mutex(Array(repeating: Slots(), count: link.groupCount))
     do {
       _ = try await perform(.hello, shard: 0)
+      await refreshLeaders()
     } catch {
       await link.close()
       throw ReplicationError(
@@ -65,10 +69,24 @@ final class ActorClient: Sendable {
     }
   }
 
-  private func perform(_ request: ClientRequest, shard: Int) async throws(ReplicationError)
+  func close() async {
+    await link.close()
+    await leaders.close()
+  }
+
+  private func refreshLeaders() async {
+    guard case .value(let bytes)? = try? await perform(.leaders, shard: 0).result else {
+      return leaders.refresh(with: nil)
+    }
+    leaders.refresh(with: try? bytes.decoded(droppingUnknownFields: true))
+  }
+
+  private nonisolated(nonsending) func perform(
+    _ request: ClientRequest, shard: Int, on direct: ClientLink? = nil
+  ) async throws(ReplicationError)
     -> (result: CallResult, wasResent: Bool)
   {
-    let (reply, wasResent) = try await link.perform(request.query, group: UInt32(shard))
+    let (reply, wasResent) = try await (direct ?? link).perform(request.query, group: UInt32(shard))
     guard reply.withBytes({ $0.littleEndianInteger(as: UInt8.self) }) == 0 else {
       throw ReplicationError(
         wasResent ? .unknown : .incompatibleVersion,
@@ -103,8 +121,11 @@ final class ActorClient: Sendable {
   private func attempt(_ request: Request, _ identity: CallIdentity, to shard: Int) async
     -> (result: CallResult, wasResent: Bool)
   {
+    let (direct, isStale) = leaders.link(to: shard, atSecond: time(nil))
+    if isStale { Task.detached { await self.refreshLeaders() } }
     do {
-      return try await perform(.call(request, identity, shard: UInt32(shard)), shard: shard)
+      return try await perform(
+        .call(request, identity, shard: UInt32(shard)), shard: shard, on: direct)
     } catch {
       var code: ActorError.Code = Task.isCancelled || link.isClosed ? .interrupted : .timeout
       if error.code == .incompatibleVersion { code = .unknownMethod }

@@ -8,6 +8,17 @@ enum ClientRequest {
   /// These two give a `NodesAnswer`.
   case nodes
   case remove(NodeID)
+  /// Gives a `LeadersAnswer`. Release 0.5.0 refuses it.
+  case leaders
+
+  struct LeadersAnswer: Codable {
+    /// The one that answers.
+    var node: UInt32
+    var groupCount: Int
+    /// By shard, 0 for none; `nil` while a node runs an earlier release.
+    var leaders: [UInt32]?
+    var addresses: [UInt32: String] = [:]
+  }
 
   struct NodesAnswer: Codable {
     var nodes: [UInt32] = []
@@ -32,6 +43,7 @@ enum ClientRequest {
           $1.append(field: $0.value)
         }
       case .nodes: output.append(UInt8(2))
+      case .leaders: output.append(UInt8(4))
       case .remove(let node):
         output.append(UInt8(3))
         output.append(littleEndian: node.rawValue)
@@ -56,6 +68,7 @@ enum ClientRequest {
       self = .call(request, identity, shard: shard)
     case 2: self = .nodes
     case 3: self = .remove(NodeID(try input.number(UInt32.self)))
+    case 4: self = .leaders
     case let kind:
       throw ReplicationError(
         .incompatibleVersion, "the kind \(kind) is unknown; upgrade all nodes before their clients")

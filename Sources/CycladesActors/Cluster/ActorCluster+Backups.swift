@@ -41,7 +41,7 @@ extension ActorCluster {
       let types = try ActorTypes(actors)
       try await configuration.run(
         AppRestore(actorsFrom: backup, types: types.names.union(options.retiredTypes), options),
-        layout: (options.shards, options.replicationFactor))
+        layout: (options.shards, options.replicationFactor), isOfActors: true)
     }
     return try await start(configuration, actors: actors, options: options)
   }

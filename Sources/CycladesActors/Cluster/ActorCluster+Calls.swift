@@ -160,7 +160,7 @@ extension ActorCluster {
     let reply: SmallBytes
     do throws(ReplicationError) {
       reply = try await ReplicaCaller.wait { caller in
-        runtimes[shard % runtimes.count].submit(request, to: UInt32(shard), caller)
+        runtime(of: shard).submit(request, to: UInt32(shard), caller)
       }
     } catch {
       let outcome: ActorError.Outcome = error.code == .notDone ? .notDone : .unknown

@@ -15,8 +15,8 @@ extension ActorCluster {
   /// await client.stop()
   /// ```
   ///
-  /// It uses one node at a time, and moves its pending calls to another if that one fails. Each call
-  /// takes effect once all the same.
+  /// It calls each actor's leader directly if it can reach that, and else through any node. If a node fails, its
+  /// pending calls move to another, and each takes effect once all the same.
   ///
   /// - Parameters:
   ///   - cluster: The cluster's name.
@@ -42,7 +42,7 @@ extension ActorCluster {
     let client = try await ActorClient(configuration)
     var options = options
     options.shards = client.link.groupCount
-    let backend = Backend(stop: client.link.close, finished: client.link.finished)
+    let backend = Backend(stop: client.close, finished: client.link.finished)
     return ActorCluster(node: 0, types, options, [], backend, client: client)
   }
 
@@ -72,6 +72,7 @@ extension ActorCluster {
       case .hello: return .value(.empty)
       case .call(let call, let identity, let shard):
         return try await forward(call, identity, to: Int(shard))
+      case .leaders: return .value(try await SmallBytes(encoding: leadersAnswer()))
       case .nodes: answer.nodes = try await nodes().map(\.rawValue)
       case .remove(let node): try await remove(node)
       }
@@ -80,6 +81,18 @@ extension ActorCluster {
       answer.isUnknown = error.code == .unknown
     }
     return .value(try SmallBytes(encoding: answer))
+  }
+
+  private func leadersAnswer() async -> ClientRequest.LeadersAnswer {
+    let leaders = await leadersOfShards()
+    let addresses = await runtimes[0].call { runtime in
+      Set(leaders ?? []).reduce(into: [UInt32: String]()) {
+        $0[$1] = runtime.access.address(of: NodeID($1))
+      }
+    }
+    return .init(
+      node: node.rawValue, groupCount: layout.groupCount, leaders: leaders,
+      addresses: addresses ?? [:])
   }
 
   private func forward(_ request: Request, _ identity: CallIdentity, to shard: Int) async throws

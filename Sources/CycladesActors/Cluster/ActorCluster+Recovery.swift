@@ -15,7 +15,7 @@ extension ActorCluster {
   ///   - options: As for `start`; by default the layout and the app version of the data folder.
   ///   - lost: The nodes whose data is gone, the same on all survivors; none for a corrupt log.
   ///   - resetting: The report's `missingShards` that begin again without actors. Pass them on one
-  ///     survivor only.
+  ///     survivor only, and all those of a group together.
   ///   - discardingDamage: Whether the shards that continue here give up what is unreadable of their
   ///     runs. The report's `damage` says what that was.
   /// - Returns: What may be lost, which is also logged.
@@ -33,8 +33,8 @@ extension ActorCluster {
     versioned.appVersion = options?.appVersion ?? .max
     return try await Sharded.recover(
       ActorShard(), options?.shards, options?.replicationFactor, versioned, lost, resetting
-    ) { machine, shard, folder, time in
-      try discardingDamage ? machine.discardDamage(of: shard, in: &folder, at: time) : nil
+    ) { machine, shard, group, folder, time in
+      try discardingDamage ? machine.discardDamage(of: shard, in: group, &folder, at: time) : nil
     } amend: { state, shardCount, milliseconds in
       state.recover(shardCount: shardCount, now: milliseconds * 1_000_000)
     }

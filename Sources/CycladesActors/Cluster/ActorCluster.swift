@@ -33,7 +33,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   public let node: NodeID
   let options: ActorOptions
   let types: ActorTypes
-  /// Each has every *n*th shard.
+  /// Each has every *n*th group.
   let runtimes: [RuntimeHandle]
   let backend: Backend
   /// Takes the place of the runtimes in a client.
@@ -44,6 +44,7 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
   let clock: (@Sendable () -> Date)?
   let tasks: TaskEnvironment
   let watches = WatchHub()
+  let completeIndexes = CompleteIndexes()
   /// `memoryBytesMax`, or its default.
   let memoryBudget: Int
   private let memory: MemoryLimit?
@@ -115,7 +116,38 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
       tasks: TaskEnvironment(executor: executor, sleep: sleep))
   }
 
-  func runtime(of shard: Int) -> RuntimeHandle { runtimes[shard % runtimes.count] }
+  func runtime(of shard: Int) -> RuntimeHandle { runtimes.owner(of: shard) }
+
+  /// As far as this node or client knows.
+  var layout: ShardLayout { client?.leaders.layout ?? runtimes[0].layout.current }
+
+  /// Divides the shards among the reactors that seem to lead them, so that each gets one request. Before all
+  /// nodes run this release, each shard gets its own.
+  func shardsByLeader() async -> [[UInt32]] {
+    let all = Array(0..<UInt32(options.shards))
+    var leaders = client?.leaders.byShard
+    if client == nil {
+      // One group needs no hop to its reactor.
+      if layout.groupCount == 1 { return [all] }
+      leaders = await leadersOfShards()
+    }
+    guard let leaders else { return all.map { [$0] } }
+    return Dictionary(grouping: all) { leaders[Int($0)] }.values.sorted { $0[0] < $1[0] }
+  }
+
+  /// By shard, the node to which this one sends its calls; `nil` before all nodes run this release.
+  func leadersOfShards() async -> [UInt32]? {
+    var leaders = [UInt32](repeating: 0, count: options.shards)
+    for runtime in runtimes {
+      let own = await runtime.call { runtime in
+        runtime.access.usesLatestFormats
+          ? runtime.shards.map { ($0, runtime.calls?.route(to: $0)) } : nil
+      }
+      guard let own = own ?? nil else { return nil }
+      for (shard, leader) in own { leaders[Int(shard)] = leader?.rawValue ?? 0 }
+    }
+    return leaders
+  }
 
   package func abandon() { for runtime in runtimes { runtime.abandon() } }
 

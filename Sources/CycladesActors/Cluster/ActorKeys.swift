@@ -12,7 +12,8 @@ public struct ActorKeys: AsyncSequence, Sendable {
   public struct AsyncIterator: AsyncIteratorProtocol {
     private let cluster: ActorCluster
     private var request: KeysRequest
-    private var shard = 0
+    /// The shards that are left, by their leaders; `nil` at the start. The cursor is in the first.
+    private var shards: [[UInt32]]?
     private var page: ArraySlice<ExactString> = []
     /// Of this shard, because a new leader lists it from its start. A sorted page adds none.
     private var seen = Set<ExactString>()
@@ -24,24 +25,28 @@ public struct ActorKeys: AsyncSequence, Sendable {
 
     /// The next key, or `nil` at the end.
     public mutating func next() async throws -> String? {
-      while page.isEmpty, shard < cluster.options.shards {
-        let found = try await fetch()
-        // Sorted, so that a simulation does not depend on the hash seed of its process.
-        let keys = found.keys.map { ExactString($0) }.filter { !seen.contains($0) }.sorted()
-        if found.isSorted != true { seen.formUnion(keys) }
-        page = keys[...]
-        request.cursor = found.next
-        if found.next == nil {
-          shard += 1
-          seen = []
-        }
+      if shards == nil { shards = await cluster.shardsByLeader() }
+      while page.isEmpty, let due = shards?.first {
+        request.shards = due.count > 1 ? ShardSet(due) : nil
+        let call = Request(actor: .shard(Int(due[0])), invocation: try request.invocation())
+        let found: KeyPage = try await cluster.submit(call, to: Int(due[0])).decoded(
+          droppingUnknownFields: true)
+        take(found, of: due[0])
+        for other in found.others ?? [] { take(other.page, of: other.shard) }
+        if shards?.first?.isEmpty == true { shards?.removeFirst() }
       }
       return page.popFirst()?.text
     }
 
-    private func fetch() async throws -> KeyPage {
-      let call = Request(actor: .shard(shard), invocation: try request.invocation())
-      return try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true)
+    private mutating func take(_ found: KeyPage, of shard: UInt32) {
+      // Sorted, so that a simulation does not depend on the hash seed of its process.
+      let keys = found.keys.map { ExactString($0) }.filter { !seen.contains($0) }.sorted()
+      page += keys
+      request.cursor = found.next
+      shards?[0].removeAll { $0 == shard }
+      guard found.next != nil else { return seen = [] }
+      if found.isSorted != true { seen.formUnion(keys) }
+      shards?[0].insert(shard, at: 0)
     }
   }
 }

@@ -123,10 +123,6 @@ struct ActorSampler: MonitoredActors {
 }
 
 extension ActorRuntime {
-  fileprivate var shards: StrideTo<UInt32> {
-    stride(from: UInt32(index), to: UInt32(options.shards), by: max(1, siblings.count))
-  }
-
   /// The present, on the scale of log time.
   fileprivate var time: UInt64 { (access as? MemoryShard)?.time ?? reactor.wallClockMilliseconds }
 

@@ -128,6 +128,11 @@ final class MemoryShard: ShardAccess {
   var lowestDeclaredVersion: Int? { machine.appVersion }
   var usesLatestFormats: Bool { true }
   var runStatus: RunStatus { RunStatus() }
+  let layout = KnownLayout(ShardLayout(shardCount: 1, groupCount: 1))
+  var isForking: Bool { false }
+  var isCalm: Bool { false }
+  func request(_ request: LayoutRequest) {}
+  func address(of node: NodeID) -> String? { nil }
   func sendWindow(to node: NodeID) -> Int { LinkCongestion.windows.upperBound }
   func runCounters(of shard: UInt32) -> RunCounters { RunCounters() }
   func isTransferring(shard: UInt32) -> Bool { false }

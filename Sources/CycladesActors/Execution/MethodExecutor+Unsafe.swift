@@ -1,4 +1,5 @@
 import CycladesSupport
+import CycladesReplication
 import CycladesTransport
 import DequeModule
 import Dispatch
@@ -24,6 +25,7 @@ import Synchronization
     var budget = 0
     /// Its `stat` file in /proc.
     var status: Int32 = -1
+    var clock: ThreadClock?
     var isQueueing = false
     let jobCount = Atomic<UInt>(0)
     /// The job that it has enqueued last. A method's hops to its actor and back take this way.
@@ -127,6 +129,11 @@ import Synchronization
     return thread.budget > 0 && !thread.isReplaced.load(ordering: .relaxed)
   }
 
+  /// The CPU time of its present threads.
+  var cpuNanoseconds: UInt64 {
+    pool.withLock { $0.threads.reduce(0) { $0 + ($1.clock?.nanoseconds ?? 0) } }
+  }
+
   /// Replaces stuck threads, and wakes one for a job that waits. Call it periodically.
   func supervise() {
     let now = ContinuousClock.now
@@ -165,7 +172,10 @@ import Synchronization
 
   private func run(_ thread: PoolThread) {
     let status = unsafe open("/proc/thread-self/stat", O_RDONLY | O_CLOEXEC)
-    pool.withLock { _ in thread.status = status }
+    pool.withLock { _ in
+      thread.status = status
+      thread.clock = ThreadClock()
+    }
     unsafe pthread_setspecific(threadKey, Unmanaged.passUnretained(thread).toOpaque())
     defer { pthread_setspecific(threadKey, nil) }
     var hasWoken = true

@@ -104,6 +104,9 @@ final class MethodWorkers: Sendable {
   /// Whether a thread of this process has trapped. No method starts from then on.
   var isDying: Bool { pool != nil && ProcessCrash.hasTrapped }
 
+  /// Of the methods of all reactors in this process; 0 in a simulation.
+  var cpuNanoseconds: UInt64 { pool?.cpuNanoseconds ?? 0 }
+
   // MARK: The reactor's side
 
   func submit(_ jobs: [Activation]) {

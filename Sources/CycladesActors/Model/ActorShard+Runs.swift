@@ -13,6 +13,8 @@ extension ActorShard: RunOwner {
     (cold?.byteCount ?? states.byteCount) + (indexes?.byteCount ?? 0)
   }
 
+  package mutating func forgetCaches() { indexGaps = nil }
+
   /// Where an activation gets an actor's state.
   enum Location {
     case memory(StoredState?)

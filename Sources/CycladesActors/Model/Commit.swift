@@ -111,7 +111,7 @@ struct Commit: ~Escapable {
 
   static let kind: UInt8 = 1
   /// More than a command needs beside a commit's name, result, state and effects, or beside a message.
-  static let overheadMax = 128
+  static let overheadMax = 132
 
   var hasState: Bool { flags.contains(.state) }
   var isDelta: Bool { flags.contains(.delta) }

@@ -20,6 +20,7 @@ struct ActorCounts: Sendable {
 /// retain and release of it.
 final class ActorRuntime {
   let access: any ShardAccess<ActorShard>
+  let layout: KnownLayout
   let reactor: Reactor
   let node: NodeID
   let options: ActorOptions
@@ -44,7 +45,14 @@ final class ActorRuntime {
   var indexes: IndexCatalog.Declared = [:]
   var fills = FillBudget()
   var batchWindow = BatchWindow()
-  private var tickCount = 0
+  var flights: GroupFlights
+  private var upkeepAt: Instant?
+  /// The next tick, while that is far off.
+  private var calmTick: CycladesTransport.Timer?
+  var load: LoadGauge
+  private let reactorClock = ThreadClock()
+  /// By group.
+  private var watchSessions: [UInt32: WatchSessions] = [:]
   var drains = ShardDrains()
   /// `nil` if no type limits its concurrency, and after the end.
   private(set) var limiter: MethodLimiter?
@@ -82,7 +90,9 @@ final class ActorRuntime {
   /// How long a method that blocks or computes may hold up the rest of its batch.
   private static let watchInterval = Duration.milliseconds(2)
   private static let tickInterval = Duration.milliseconds(25)
-  private static let ticksPerUpkeep = 8
+  /// While nothing happens.
+  private static let calmTickInterval = Duration.milliseconds(100)
+  private static let upkeepInterval = Duration.milliseconds(200)
   /// The pause after a long tick, as a multiple of its duration.
   private static let tickPauseFactor = 3
   private static let tickPauseMax = Duration.milliseconds(500)
@@ -92,6 +102,9 @@ final class ActorRuntime {
     logger: Logger
   ) {
     self.access = access
+    layout = access.layout
+    flights = GroupFlights(shardCount: options.shards)
+    load = LoadGauge(shardCount: options.shards, node: access.node)
     self.options = options
     self.commandBytesMax = commandBytesMax
     self.logger = logger
@@ -140,6 +153,7 @@ final class ActorRuntime {
     calls.take()?.abandon()
     workers.take()?.stop()
     siblings = []
+    watchSessions = [:]
     deferred = []
     crashes = nil
     backpressure = nil
@@ -150,17 +164,22 @@ final class ActorRuntime {
   }
 
   private func tick() {
+    calmTick = nil
     guard let workers else { return }
     let start = reactor.clock
     crashes?.tick(workers, terms.compactMap { $0?.leader })
     tickBudget()
-    tickCount += 1
-    if tickCount.isMultiple(of: Self.ticksPerUpkeep) { adaptWindowAndTails() }
+    if upkeepAt.map({ reactor.now >= $0 }) ?? true {
+      upkeepAt = reactor.now + Self.upkeepInterval
+      adaptWindowAndTails()
+    }
     batchWindow.next.map(wake)
     let ledCount = max(1, terms.count { $0 != nil }) * siblings.count
-    for shard in stride(from: index, to: terms.count, by: siblings.count) {
-      term(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
+    for shard in 0..<UInt32(terms.count) {
+      term(of: shard)?.tick(activationsMax: options.activationsMax / ledCount)
     }
+    for (_, sessions) in watchSessions.sorted(by: { $0.key < $1.key }) { sessions.tick() }
+    if load.isDue(at: reactor.now) { reportLoad(workers) }
     backpressure.tick()
     memory?.tick(self)
     calls.tick()
@@ -170,11 +189,24 @@ final class ActorRuntime {
       DeadlockProbe(path: [method.activation.actor], run: method.number).forward(from: method, self)
     }
     if !isWatchScheduled { watch() }
+    if access.isCalm, isIdle {
+      calmTick = reactor.schedule(
+        after: reactor.delay(untilMultipleOf: Self.calmTickInterval), tick)
+      return
+    }
     // A tick's cost grows with the open calls. Long ticks in every iteration would count as a stall,
     // and so delay the failover that those calls wait for.
     let end = reactor.clock
     let next = end + min((end - start) * Self.tickPauseFactor, Self.tickPauseMax)
     reactor.schedule(after: max(Self.tickInterval, next - reactor.now), tick)
+  }
+
+  private func reportLoad(_ workers: MethodWorkers) {
+    // The threads of methods serve all reactors.
+    let usage = LoadGauge.Usage(
+      reactor: reactor.isSimulated ? 0 : reactorClock.nanoseconds,
+      methods: workers.cpuNanoseconds / UInt64(siblings.count))
+    load.sample(usage, at: reactor.now).map(access.request)
   }
 
   private func tickBudget() {
@@ -195,9 +227,7 @@ final class ActorRuntime {
 
   private func adaptWindowAndTails() {
     batchWindow.adapt(to: access.reachableNodes.filter { $0 != node }.map(access.sendWindow))
-    let tails = stride(from: index, to: terms.count, by: siblings.count).compactMap {
-      access.machine(of: UInt32($0))?.state.tail
-    }
+    let tails = shards.compactMap { access.machine(of: $0)?.state.tail }
     CommandTail.trim(tails, to: budget.tailBytesMax, at: logTime)
   }
 
@@ -210,6 +240,21 @@ final class ActorRuntime {
   }
 
   func shard(of actor: ActorAddress) -> UInt32 { UInt32(actor.key.shard(among: options.shards)) }
+
+  /// The index of the reactor that has a shard now. A fork may give it to another.
+  @inline(__always) func owner(of shard: UInt32) -> Int {
+    siblings.count <= 1 ? 0 : Int(layout.group(of: shard)) % siblings.count
+  }
+
+  /// Those of this reactor, with or without a replica here.
+  var shards: [UInt32] { (0..<UInt32(terms.count)).filter { owner(of: $0) == index } }
+
+  /// The watches of all shards in the group of one.
+  func watchSessions(of shard: UInt32) -> WatchSessions {
+    let group = layout.group(of: shard)
+    if watchSessions[group] == nil { watchSessions[group] = WatchSessions(of: group, self) }
+    return watchSessions[group]!
+  }
 
   /// `nil` if this node does not lead the shard.
   func term(of shard: UInt32) -> ShardTerm? {
@@ -228,7 +273,7 @@ final class ActorRuntime {
 
   /// Whether no method runs, and no call or message waits other than to be retried.
   var isIdle: Bool {
-    calls.count == terms.reduce(0) { $0 + ($1?.leader?.watchers.pollCount ?? 0) }
+    calls.count == watchSessions.values.reduce(0) { $0 + $1.pollCount }
       && !isFlushScheduled
       && terms.indices.allSatisfy { term(of: UInt32($0))?.isIdle ?? true }
   }
@@ -273,7 +318,7 @@ final class ActorRuntime {
       init(_ run: @escaping (SmallBytes?) -> Void) { self.run = run }
     }
     guard workers != nil else { return }
-    let owner = Int(shard) % siblings.count
+    let owner = owner(of: shard)
     guard owner == index else {
       let (own, done) = (siblings[index], Confined(Completion(done)))
       return siblings[owner].post {
@@ -358,6 +403,42 @@ final class ActorRuntime {
     }
   }
 
+  /// Passes the replicas of `first`, and of those `others` that this reactor leads, once they may be read
+  /// linearizably. That takes one read of each group. It passes none if `first` cannot be read.
+  func confirmReads(
+    of first: UInt32, and others: ShardSet?,
+    _ completion: @escaping ([(shard: UInt32, machine: TypedMachine<ActorShard>)]) -> Void
+  ) {
+    let before = layout.current
+    let shards =
+      [first]
+      + (others?.shards ?? []).filter {
+        $0 != first && $0 < terms.count && access.term(of: $0) != nil
+      }
+    var asked: [UInt32] = []
+    var confirmed: [UInt32] = []
+    for shard in shards where !asked.contains(before.group(of: shard)) {
+      asked.append(before.group(of: shard))
+    }
+    var waiting = asked.count
+    for group in asked {
+      confirmRead(of: group == asked[0] ? first : group) { [self] machine in
+        if machine != nil { confirmed.append(group) }
+        waiting -= 1
+        guard waiting == 0 else { return }
+        // After a fork, a shard's replica is not the one that was confirmed.
+        let read =
+          shards.compactMap { shard in
+            guard layout.current == before, confirmed.contains(before.group(of: shard)) else {
+              return nil
+            }
+            return access.machine(of: shard).map { (shard, $0) }
+          } as [(shard: UInt32, machine: TypedMachine<ActorShard>)]
+        completion(read.first?.shard == first ? read : [])
+      }
+    }
+  }
+
   // MARK: Flushes
 
   /// Runs `body` in this iteration or the next, outside the host's callbacks.
@@ -380,6 +461,10 @@ final class ActorRuntime {
   }
 
   private func flush() {
+    if let timer = calmTick.take() {
+      reactor.cancel(timer)
+      reactor.schedule(after: Self.tickInterval, tick)
+    }
     wallClockMilliseconds = reactor.wallClockMilliseconds
     frames.flush(to: node)
     while !deferred.isEmpty || router.hasFrames || !woken.isEmpty {
@@ -392,6 +477,7 @@ final class ActorRuntime {
       frames.flush(to: node)
     }
     isFlushScheduled = false
+    flights.endFlush()
     frames.flushAll()
     if jobs.isEmpty { return }
     workers?.submit(jobs)

@@ -44,8 +44,8 @@ struct ClaimInquiry: Codable {
       let complete = state.indexes?.catalog.types[ExactString(actor.type)]?.complete ?? []
       let absent: Verdict =
         isPending ? .pending : complete.contains(IndexID(of: entry.rawSpan)) ? .free : .unknown
-      rowRequest.search(state, in: shard, runtime, answer) {
-        try? SmallBytes(encoding: $0.rows.isEmpty ? absent : .held)
+      rowRequest.search(state, in: shard, runtime, failed: answer) {
+        answer(try? SmallBytes(encoding: $0.rows.isEmpty ? absent : .held))
       }
     }
   }

@@ -9,45 +9,122 @@ struct IndexRequest: Codable {
     var rows: [[UInt8]]
     /// `nil` at the end.
     var rest: KeyRange?
+    /// The shards that it is of, if the request had `shards`.
+    var shards: ShardSet?
+    /// In place of all that: the shard of the actor that has the `claim`, which another leader has.
+    var owner: UInt32?
   }
 
   /// The index must be complete, if one is given.
   var type: ExactString?
   var index: IndexID?
   var range: KeyRange
+  /// For each shard.
   var countMax: Int
+  /// Further shards. Those that have the same leader are merged into the page. It needs cluster version 9.
+  var shards: ShardSet?
+  /// For the lookup of a unique value: the key of its `UniqueClaim`, which is in the shard that is asked.
+  var claim: ExactString?
 
   static let method = "index"
   static let countMax = 1024
+  /// For all shards of a page together, which bounds the reactor's time for it.
+  static let mergedCountMax = 4096
   /// A page takes one search for each gap in it, and for each few thousand removed rows.
   private static let searchesMax = 8
+
+  /// The key of the `UniqueClaim`, if the range is that of one value of a unique index.
+  var claimOfValue: String? {
+    guard index?.isUnique == true, let group = range.group,
+      range.lower + [KeyRange.groupEnd] == group
+    else { return nil }
+    return UniqueClaim.actor(for: Array(range.lower.dropFirst(RowKey.indexed.count))).key
+  }
 
   func invocation() throws -> Invocation {
     Invocation(method: Self.method, arguments: Arguments([try SmallBytes(encoding: self)]))
   }
 
   func serve(in shard: UInt32, _ runtime: ActorRuntime, _ answer: @escaping (SmallBytes?) -> Void) {
-    runtime.confirmRead(of: shard) { machine in
-      guard let state = machine?.state else { return answer(nil) }
-      if let reason = incompleteness(in: state, runtime) {
+    runtime.confirmReads(of: shard, and: shards) { replicas in
+      guard let own = replicas.first?.machine else { return answer(nil) }
+      let read = replicas.map(\.shard)
+      for (_, machine) in replicas {
+        guard let reason = incompleteness(in: machine.state, runtime) else { continue }
         return answer(CallResult.failure(.indexIncomplete, reason).encoded)
       }
-      search(state, in: shard, runtime, answer) { try? SmallBytes(encoding: $0) }
+      func reply(_ page: Page) { answer(try? SmallBytes(encoding: page)) }
+      func searchAll() { search(read, runtime, failed: answer, reply) }
+      guard let claim else { return searchAll() }
+      // Only a hit counts. A miss is certain once every shard has said that its index is complete.
+      findOwner(of: claim, in: own.state, runtime) { owner in
+        guard let owner else { return searchAll() }
+        guard read.contains(owner) else {
+          return reply(Page(rows: [], owner: owner))
+        }
+        search([owner], runtime, failed: answer) {
+          $0.rows.isEmpty ? runtime.later(searchAll) : reply(Page(rows: $0.rows, shards: shards))
+        }
+      }
     }
   }
 
-  /// - Parameter reply: Makes the answer of the page.
-  func search(
-    _ state: ActorShard, in shard: UInt32, _ runtime: ActorRuntime,
-    _ answer: @escaping (SmallBytes?) -> Void, reply: @escaping (Page) -> SmallBytes?
+  private func findOwner(
+    of claim: ExactString, in state: ActorShard, _ runtime: ActorRuntime,
+    _ done: @escaping (UInt32?) -> Void
   ) {
-    search(state, after: [], number: 0, in: shard, runtime, answer, reply)
+    func found(_ stored: StoredState?) {
+      done((try? stored?.bytes.decoded() as UniqueClaim?).map { runtime.shard(of: $0.owner) })
+    }
+    let name = Reply.bytes(ActorAddress(type: UniqueClaim.typeName, key: claim.text).append)
+    switch state.locate(name.rawSpan) {
+    case .memory(let stored): found(stored)
+    case .runs(let lookup):
+      runtime.reader.finish(lookup, decode: { StoredState(found: $0) }) { stored in
+        runtime.later { found(try? stored.get()) }
+      }
+    }
   }
 
+  /// Merges the pages of some shards, as far as all of them have come.
   private func search(
-    _ state: ActorShard, after earlier: [[UInt8]], number: Int, in shard: UInt32,
-    _ runtime: ActorRuntime, _ answer: @escaping (SmallBytes?) -> Void,
-    _ reply: @escaping (Page) -> SmallBytes?
+    _ read: [UInt32], _ runtime: ActorRuntime,
+    failed: @escaping (SmallBytes?) -> Void, _ done: @escaping (Page) -> Void
+  ) {
+    var merged = Page(rows: [], shards: shards.map { _ in ShardSet(read) })
+    var waiting = 1
+    var hasFailed = false
+    func add(_ page: Page?) {
+      merged.rows += page?.rows ?? []
+      if let rest = page?.rest, merged.rest.map(rest.begins(before:)) ?? true { merged.rest = rest }
+      waiting -= 1
+      guard waiting == 0, !hasFailed else { return }
+      if read.count > 1 {
+        if let rest = merged.rest { merged.rows.removeAll(where: rest.contains) }
+        merged.rows.sort(by: range.reaches)
+      }
+      done(merged)
+    }
+    for shard in read {
+      guard let machine = runtime.access.machine(of: shard) else {
+        return exchange(&hasFailed, with: true) ? () : failed(nil)
+      }
+      guard machine.state.mayHaveIndexRows(in: range) else { continue }
+      let state = machine.state
+      waiting += 1
+      search(state, in: shard, runtime) {
+        if !exchange(&hasFailed, with: true) { failed($0) }
+      } done: {
+        add($0)
+      }
+    }
+    add(nil)
+  }
+
+  /// - Parameter failed: Takes the answer in place of a page.
+  func search(
+    _ state: ActorShard, after earlier: [[UInt8]] = [], number: Int = 0, in shard: UInt32,
+    _ runtime: ActorRuntime, failed: @escaping (SmallBytes?) -> Void, done: @escaping (Page) -> Void
   ) {
     let countMax = min(max(1, countMax), Self.countMax)
     let (part, afterGap) = state.indexGaps?.divide(range) ?? (range, nil)
@@ -63,17 +140,18 @@ struct IndexRequest: Codable {
         runtime.coldReadCounts[Int(shard)] += found.readCount
         let page = Page(rows: earlier + found.keys, rest: found.rest.map(rest) ?? afterGap)
         guard let rest = page.rest, page.rows.count < countMax, number + 1 < Self.searchesMax else {
-          return answer(reply(page))
+          return done(page)
         }
         runtime.later {
           guard let state = runtime.access.machine(of: shard)?.state, state.epoch == epoch else {
-            return answer(reply(page))
+            return done(page)
           }
           IndexRequest(type: type, index: index, range: rest, countMax: countMax).search(
-            state, after: page.rows, number: number + 1, in: shard, runtime, answer, reply)
+            state, after: page.rows, number: number + 1, in: shard, runtime, failed: failed,
+            done: done)
         }
-      case .failure(let error) where error.isPermanent: answer(error.result(.notDone).encoded)
-      case .failure: answer(nil)
+      case .failure(let error) where error.isPermanent: failed(error.result(.notDone).encoded)
+      case .failure: failed(nil)
       }
     }
   }

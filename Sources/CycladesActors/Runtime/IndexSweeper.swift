@@ -51,11 +51,11 @@ final class IndexSweeper {
     }
     var ranges = Array(ranges.dropLast())
     IndexRequest(range: range, countMax: 1).search(state, in: shard, runtime) { [self] _ in
+      runtime.reactor.schedule(after: .zero) { [self] in sweep(ranges) }
+    } done: { [self] page in
+      if page.rows.isEmpty, let rest = page.rest { ranges.append(rest) }
       // Calls go on between two searches.
       runtime.reactor.schedule(after: .zero) { [self] in sweep(ranges) }
-    } reply: { page in
-      if page.rows.isEmpty, let rest = page.rest { ranges.append(rest) }
-      return nil
     }
   }
 }

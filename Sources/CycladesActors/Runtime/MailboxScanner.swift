@@ -65,13 +65,13 @@ actor MailboxScanner {
   ) {
     var scans: [UInt32: MailboxScan] = [:]
     var duration = Duration.zero
-    for (index, own) in Dictionary(grouping: shards, by: { Int($0) % runtimes.count }) {
-      let copies = await runtimes[index].call { runtime in
-        own.map { runtime.access.machine(of: $0)?.state.mailboxes }
+    for runtime in runtimes {
+      let copies = await runtime.call { runtime in
+        shards.map { runtime.access.machine(of: $0)?.state.mailboxes }
       }
       duration += ContinuousClock().measure {
-        for (shard, copy) in zip(own, copies ?? []) {
-          scans[shard] = copy.map { MailboxScan($0, at: time) }
+        for case (let shard, let copy?) in zip(shards, copies ?? []) {
+          scans[shard] = MailboxScan(copy, at: time)
         }
       }
     }

@@ -9,10 +9,7 @@ extension MemoryLimit {
 
   /// Measures the replicas of a reactor, and tells the other nodes whether this one is full.
   func tick(_ runtime: ActorRuntime) {
-    let shardCount = UInt32(runtime.options.shards)
-    for shard in stride(from: UInt32(runtime.index), to: shardCount, by: runtime.siblings.count) {
-      measure(shard, runtime)
-    }
+    for shard in runtime.shards { measure(shard, runtime) }
     guard runtime.index == 0, let isFull = tick(at: runtime.reactor.now) else { return }
     for node in runtime.access.reachableNodes where node != runtime.node {
       runtime.send(.memory(isFull: isFull), about: 0, to: node)

@@ -83,10 +83,16 @@ final class OutgoingCalls {
 
   init(_ runtime: ActorRuntime) {
     self.runtime = runtime
-    session = runtime.reactor.random()
+    session = runtime.reactor.random() & ~Self.reactorMask | UInt64(runtime.index)
     window = SendWindow(bytesMax: runtime.access.sendWindow)
     slots = Array(repeating: Slots(), count: runtime.options.shards)
   }
+
+  /// A node has at most 64 reactors.
+  private static let reactorMask: UInt64 = 63
+
+  /// The reactor that has made a call of this node. Its shard may have gone to another since.
+  static func reactor(of call: CallID) -> Int { Int(call.session & reactorMask) }
 
   var count: Int { calls.value.count - free.count }
 

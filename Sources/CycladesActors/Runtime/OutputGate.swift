@@ -35,6 +35,7 @@ final class OutputGate {
   private var lingersUntil: Instant?
   /// What the batch in flight takes of the `BatchWindow`.
   private var windowByteCount = 0
+  private var ticket: GroupFlights.Ticket?
 
   /// Whether records wait because a node's disk is behind with its runs, or is making room.
   private(set) var isThrottled = false
@@ -113,6 +114,12 @@ final class OutputGate {
   private func landed(_ outcome: Flight) {
     flight = outcome
     runtime.wake(shard)
+    leaveFlight()
+  }
+
+  private func leaveFlight() {
+    guard let ticket = ticket.take() else { return }
+    for other in runtime.flights.land(ticket) { runtime.wake(other) }
   }
 
   /// Passes on the batch in flight if it has ended, with whether it is known to have committed.
@@ -152,12 +159,15 @@ final class OutputGate {
       }
       if runtime.reactor.now < lingersUntil! { return }
     }
-    lingersUntil = nil
     if case let byteCount = batch.command.byteCount, byteCount >= BatchWindow.batchBytesMin {
       guard runtime.batchWindow.admit(byteCount, of: shard) else { return }
       windowByteCount = byteCount
       runtime.batchWindow.next.map(runtime.wake)
+    } else if batch.command.byteCount > 0 {
+      ticket = runtime.boardFlight(shard)
+      if ticket == nil { return }
     }
+    lingersUntil = nil
     if open === batch { open = nil }
     flight = .waiting
     if batch.command.byteCount == 0 {
@@ -175,6 +185,7 @@ final class OutputGate {
   /// Fails all that is held.
   func close() {
     leaveWindow()
+    leaveFlight()
     open = nil
     for batch in exchange(&batches, with: []) {
       for completion in batch.completions { completion(false) }

@@ -43,7 +43,7 @@ final class RecordRouter: ShardObserver {
     while case let start = input.offset, let shard = input.read(UInt32.self),
       shard < runtime.options.shards, let kind = input.read(UInt8.self)
     {
-      let owner = Int(shard) % runtime.siblings.count
+      var owner = runtime.owner(of: shard)
       if kind == CallRecord.kind {
         guard let call = try? CallRecord(from: &input) else { break }
         if owner == runtime.index {
@@ -51,6 +51,9 @@ final class RecordRouter: ShardObserver {
         }
       } else {
         guard let message = try? NodeMessage(kind: kind, from: &input) else { break }
+        if let id = message.answeredCall {
+          owner = OutgoingCalls.reactor(of: id) % runtime.siblings.count
+        }
         if owner == runtime.index { receive(message, about: shard, from: sender) }
       }
       if owner != runtime.index {

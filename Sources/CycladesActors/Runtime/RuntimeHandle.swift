@@ -1,3 +1,4 @@
+import CycladesReplicated
 import CycladesReplication
 import CycladesState
 import CycladesTransport
@@ -17,6 +18,7 @@ final class RuntimeHandle: Sendable {
     }
   }
 
+  let layout: KnownLayout
   private let mailbox: Mailbox
   private let isSimulated: Bool
   private let runtime: Confined<ActorRuntime>
@@ -27,6 +29,7 @@ final class RuntimeHandle: Sendable {
   private let onOutcomes: @Sendable (Reactor) -> Void
 
   init(_ runtime: ActorRuntime) {
+    layout = runtime.layout
     mailbox = runtime.reactor.mailbox
     isSimulated = runtime.reactor.isSimulated
     let runtime = Confined(runtime)
@@ -115,4 +118,11 @@ final class RuntimeHandle: Sendable {
 
   /// Call it once the reactor has ended.
   func abandon() { runtime.value.abandon() }
+}
+
+extension [RuntimeHandle] {
+  /// The one that has a shard now.
+  @inline(__always) func owner(of shard: Int) -> RuntimeHandle {
+    count == 1 ? self[0] : self[Int(self[0].layout.group(of: UInt32(shard))) % count]
+  }
 }

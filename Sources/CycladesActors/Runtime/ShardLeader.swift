@@ -46,7 +46,7 @@ final class ShardLeader {
     indexer = Indexer(shard, machine.state, gate, scheduler, runtime)
     eraser = Eraser(gate, runtime)
     sweeper = IndexSweeper(shard, runtime)
-    watchers = WatchSessions(gate, runtime)
+    watchers = runtime.watchSessions(of: shard)
     aliases = runtime.methodNames.aliases(remembering: machine.state.renames)
     logRenames(machine.state)
   }
@@ -88,7 +88,6 @@ final class ShardLeader {
     indexer.tick(machine.state)
     eraser.tick(machine)
     sweeper.tick(machine)
-    watchers.tick()
     logRenames(machine.state)
   }
 
@@ -148,6 +147,7 @@ final class ShardLeader {
     guard activation.callCount <= runtime.options.queuedCallsMax else {
       return refuse(.overloaded, "`queuedCallsMax` calls are waiting for this actor; retry later")
     }
+    runtime.load.noteCall(from: origin)
     let work = runtime.slots.take()
     work.begin(record, from: origin, at: now)
     calls.insert(work, id)
@@ -293,6 +293,7 @@ final class ShardLeader {
       relay.deliverAtOnce(exchange(&work.effects!.messages, with: []))
     }
     if work.hasFailed { runtime.counts.failures += 1 }
+    runtime.load.noteRun(in: shard)
     work.changesActor = work.hasChanges || work.call == nil
     work.changesState = work.state != nil || work.effects?.deletes == true
     if work.changesActor { activation.uncommittedCount += 1 }

@@ -32,7 +32,7 @@ enum ShardRequests {
       return inquiry.serve(at: leader, runtime, answer)
     }
     if method == WatchRequest.method, let request: WatchRequest = try? encoded.decoded() {
-      return leader.watchers.serve(request, answer)
+      return leader.watchers.serve(request, leader.gate, answer)
     }
     if method == ArchiveRenewal.method, let renewal: ArchiveRenewal = try? encoded.decoded() {
       return runtime.propose(.archive(renewal), to: shard, answer)

@@ -12,6 +12,7 @@ final class ShardTerm {
   /// The calls that wait for the epoch.
   private var early: [(id: CallID, origin: NodeID, record: [UInt8])] = []
   private var isExpiring = false
+  private var isWatched = false
   private var isClaiming = false, isOver = false
 
   init(_ number: UInt64, of shard: UInt32, _ runtime: ActorRuntime) {
@@ -26,7 +27,7 @@ final class ShardTerm {
   var isIdle: Bool { leader?.isIdle ?? !needsEpoch }
 
   private var needsEpoch: Bool {
-    guard early.isEmpty, let machine else { return !early.isEmpty }
+    guard early.isEmpty, !isWatched, let machine else { return !early.isEmpty || isWatched }
     return machine.state.hasMessages || MessageRelay.hasBacklog(machine)
       || machine.state.format == .events || machine.state.erasures != nil
       || runtime.hasNewRenames(for: machine.state)
@@ -38,6 +39,12 @@ final class ShardTerm {
 
   func postpone(_ record: RawSpan, _ id: CallID, from origin: NodeID) {
     early.append((id, origin, [UInt8](copying: record)))
+    claimIfNeeded()
+  }
+
+  /// Only the leader of the current epoch hears of every change.
+  func claimForWatch() {
+    isWatched = true
     claimIfNeeded()
   }
 

@@ -2,7 +2,7 @@ import CycladesPlanted
 import CycladesState
 import CycladesTransport
 
-/// Tells watching processes which of a shard's actors have changed, during one epoch.
+/// Tells watching processes which actors of a group have changed, while none of its shards changes its epoch.
 ///
 /// Nothing of it is logged. A process whose session is unknown begins another, and reads everything again.
 final class WatchSessions {
@@ -14,7 +14,7 @@ final class WatchSessions {
     var changed = Set<ExactString>()
     /// The last reply, which is repeated until a poll acknowledges it.
     var sent: WatchReply
-    var poll: (since: Instant, answer: (SmallBytes?) -> Void)?
+    var poll: (since: Instant, gate: OutputGate, answer: (SmallBytes?) -> Void)?
     var usedAt: Instant
 
     init(id: UInt64, at now: Instant) {
@@ -24,7 +24,7 @@ final class WatchSessions {
     }
   }
 
-  private let gate: OutputGate
+  private let group: UInt32
   private let runtime: ActorRuntime
   private var sessions: [Session] = []
   private var watchers: [ActorAddress: [Session]] = [:]
@@ -35,15 +35,17 @@ final class WatchSessions {
   private static let lifetime = Duration.seconds(15)
   private static let changesPerReplyMax = 1024
 
-  init(_ gate: OutputGate, _ runtime: ActorRuntime) {
-    self.gate = gate
+  init(of group: UInt32, _ runtime: ActorRuntime) {
+    self.group = group
     self.runtime = runtime
   }
 
   /// The polls that wait.
   var pollCount: Int { sessions.count { $0.poll != nil } }
 
-  func serve(_ request: WatchRequest, _ answer: @escaping (SmallBytes?) -> Void) {
+  /// - Parameter gate: That of the shard to which the request has come.
+  func serve(_ request: WatchRequest, _ gate: OutputGate, _ answer: @escaping (SmallBytes?) -> Void)
+  {
     func use(_ id: UInt64) -> Session? {
       let session = sessions.first { $0.id == id }
       session?.usedAt = runtime.reactor.now
@@ -52,6 +54,15 @@ final class WatchSessions {
     }
     switch request {
     case .update(let id, let number, let added, let removed):
+      let (shards, layout) = (
+        Set(added.map { runtime.shard(of: ActorAddress(path: $0)) }), runtime.layout.current
+      )
+      guard shards.allSatisfy({ layout.group(of: $0) == group }) else {
+        return answer(try? SmallBytes(encoding: WatchReply(groupCount: layout.groupCount)))
+      }
+      let unclaimed = shards.filter { runtime.leader(of: $0) == nil }
+      for shard in unclaimed.sorted() { runtime.term(of: shard)?.claimForWatch() }
+      guard unclaimed.isEmpty else { return answer(nil) }
       guard let session = id == nil ? begin() : use(id!) else { return }
       if number > session.updateNumber {
         session.updateNumber = number
@@ -65,7 +76,7 @@ final class WatchSessions {
       guard let session = use(id) else { return }
       if acknowledged == session.sent.number { session.sent.changed = [] }
       reply(to: session)
-      session.poll = (runtime.reactor.now, answer)
+      session.poll = (runtime.reactor.now, gate, answer)
       if !session.sent.changed.isEmpty || !session.changed.isEmpty { reply(to: session) }
     }
   }
@@ -120,11 +131,11 @@ final class WatchSessions {
       guard let poll = session.poll, now - poll.since >= Self.pollTimeout else { continue }
       session.poll?.since = now
       // A deposed leader hears of no change, so it must not say that there is none.
-      gate.hold { [self] in if $0 { reply(to: session) } }
+      poll.gate.hold { [self] in if $0 { reply(to: session) } }
     }
   }
 
-  /// Sends the polls elsewhere.
+  /// Ends all sessions, because a shard may change unnoticed from now on.
   func stop() {
     watchers = [:]
     for session in exchange(&sessions, with: []) { session.poll.take()?.answer(nil) }

@@ -13,6 +13,15 @@ struct KeyPage: Codable, Sendable {
   var next: KeyCursor?
   /// Set by a shard with runs. Any of its replicas can continue, and repeats no key.
   var isSorted: Bool?
+  /// The first pages of further shards, if this one has ended with room left.
+  var others: [Other]?
+
+  struct Other: Codable, Sendable {
+    var shard: UInt32
+    var page: KeyPage
+  }
+
+  var byteCount: Int { keys.reduce(0) { $0 + Self.overhead + $1.utf8.count } }
 
   /// Bounds the reactor's time for a page. Each key and each bucket counts with the `overhead`.
   static let bytesTarget = 128 << 10

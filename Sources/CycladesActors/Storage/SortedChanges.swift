@@ -165,6 +165,18 @@ struct SortedChanges: Sendable {
     }
     return (rows, !indices.isEmpty)
   }
+
+  /// It may also be true if there are none.
+  func hasRows(in range: KeyRange) -> Bool {
+    if pages.isEmpty { return false }
+    let index = page(for: range.lower.rawSpan)
+    guard index == page(for: range.upper.rawSpan) else { return true }
+    let page = pages[index]
+    let row = Self.seek(range.lower.rawSpan, in: page).row
+    return row < page.count
+      && page.rawSpan.extracting(Self.keyRange(at: row, in: page)).precedes(
+        key: range.upper.rawSpan)
+  }
 }
 
 // As the rows of all pages, because replicas may have split them differently.

@@ -21,6 +21,14 @@ enum NodeMessage: Sendable {
   /// Whether the sender raises a `StorageBudget.Alarm`.
   case alarm(UInt8, isRaised: Bool)
 
+  /// The call to whose caller it goes, if it does.
+  var answeredCall: CallID? {
+    switch self {
+    case .answer(let id, _, _), .redirect(let id, _, _), .pending(let id): id
+    default: nil
+    }
+  }
+
   func append(to output: inout Reply) {
     func begin(_ kind: UInt8, _ id: CallID, _ flag: Bool) {
       output.append(kind)

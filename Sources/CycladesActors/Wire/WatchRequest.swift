@@ -1,6 +1,6 @@
 import CycladesState
 
-/// What the watchers of a process ask a shard's leader, as a call to `ActorAddress.shard`. Each may arrive
+/// What the watchers of a process ask a group's leader, as a call to `ActorAddress.shard`. Each may arrive
 /// twice, and gives a `WatchReply`.
 enum WatchRequest: Codable, Sendable {
   /// Changes the watched paths of a session, or begins one. The `number` rises with each change.
@@ -21,4 +21,6 @@ struct WatchReply: Codable, Sendable {
   var session: UInt64?
   var number: UInt64 = 0
   var changed: [ExactString] = []
+  /// Set if an update has had paths of another group.
+  var groupCount: Int?
 }

@@ -25,8 +25,8 @@
  *   logBytes: number, uptimeSeconds: number}} AppFigures
  * @typedef {{kind: undefined, cluster: string, node: number, appVersion?: number, problems: Problem[], waits: Wait[],
  *   nodes: {id: number, address: string, zone: string, state: string, appVersion?: number, figures?: AppFigures}[],
- *   shards: {id: number, leader?: number, members: number[], learners: number[], planned: number[], commit: number,
- *     lag: number}[], actors?: Actors}} App
+ *   shards: {id: number, group?: number, leader?: number, members: number[], learners: number[], planned: number[],
+ *     commit: number, lag: number}[], actors?: Actors}} App
  * @typedef {{time: number, rates: Map<number, number>, rate: number, median: number, p99: number}} Point
  * @typedef {Node | string | number} Content
  * @typedef {Record<string, string | number>} Attributes
@@ -395,9 +395,13 @@ function showApp({ cluster, node, appVersion, nodes, shards, waits, actors }) {
   show("app-waits", waits.map(({ text }) => html("p", {}, text)));
   byID("actors").hidden = !actors;
   if (actors) showActors(actors);
-  showTable("app-shards", ["Shard", "Leader", "Replicas", "Moving to", "#Commit", "#Lag"], shards.map((shard) => [
-    shard.id, shard.leader ? badge(shard.leader) : "none", badges(shard.members), badges(moveOf(shard).to),
-    count(shard.commit), count(shard.lag),
+  // A group has the ID of its first shard.
+  const groups = shards.filter(({ id, group }) => (group ?? id) === id);
+  const headings = ["Group", "Leader", "Replicas", "Moving to", "#Commit", "#Lag", "Shards"];
+  showTable("app-shards", headings, groups.map((first) => [
+    first.id, first.leader ? badge(first.leader) : "none", badges(first.members), badges(moveOf(first).to),
+    count(first.commit), count(first.lag),
+    shards.filter(({ id, group }) => (group ?? id) === first.id).map(({ id }) => id).join(" "),
   ]));
 }
 

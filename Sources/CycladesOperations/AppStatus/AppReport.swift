@@ -31,7 +31,8 @@ package struct AppReport: Codable, Sendable {
     let lags = survey.groupLags
     let shards = groups.shards.map {
       AppStatus.Shard(
-        id: $0.id, leader: $0.leader, members: $0.members.sorted(), learners: $0.learners ?? [],
+        id: $0.id, group: view.groupsOfShards[Int($0.id)], leader: $0.leader,
+        members: $0.members.sorted(), learners: $0.learners ?? [],
         planned: ($0.planned ?? $0.members).sorted(), commit: survey.best[$0.id]?.view.commit ?? 0,
         lag: lags[$0.id] ?? 0, appVersion: sample(of: $0.id)?.appVersions[$0.id])
     }

@@ -49,10 +49,13 @@ public struct AppStatus: Codable, Sendable, Equatable {
     public let certificateExpiry: Int?
   }
 
-  /// One Paxos group with the app's state.
+  /// One shard of the app's state. All but its `id` are those of the Paxos group that holds it.
   public struct Shard: Codable, Sendable, Equatable {
     /// The shard's index.
     public let id: UInt32
+    /// The group that holds it, perhaps with other shards of actors; `nil` if the reporting node runs Cyclades
+    /// 0.5.0 or earlier, where each shard has its own.
+    public let group: UInt32?
     /// `nil` during an election, and without a quorum.
     public let leader: UInt32?
     /// The nodes that hold it, including the learners, in ascending order.
@@ -101,7 +104,8 @@ extension AppStatus {
     let own = Node(
       id: node, address: "", zone: "", weight: 1, state: "up", appVersion: appVersion, figures: nil)
     let shard = Shard(
-      id: 0, leader: node, members: [node], learners: [], planned: [node], commit: 0, lag: 0,
+      id: 0, group: 0, leader: node, members: [node], learners: [], planned: [node], commit: 0,
+      lag: 0,
       appVersion: appVersion)
     self.init(
       cluster: "", node: node, appVersion: appVersion, nodes: [own], shards: [shard], waits: [],

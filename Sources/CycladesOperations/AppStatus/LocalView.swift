@@ -17,7 +17,7 @@ struct AppSample: Codable, Sendable {
 
 /// What an app's node knows without asking the others. Its reactors only copy their figures.
 struct LocalView: Sendable {
-  /// The groups of one reactor.
+  /// The groups of one reactor. Each is listed once for each of its shards, with that as its ID.
   private struct Part: Sendable {
     let groups: [GroupStatus]
     let log: LogStatus
@@ -27,17 +27,21 @@ struct LocalView: Sendable {
     var planned: [UInt32: [UInt32]] = [:]
     var appVersions: [UInt32: Int] = [:]
 
-    init(_ host: ReplicaHost, _ map: (any MonitoredMap)?) {
-      groups = (0..<UInt32(host.groupCount)).filter(host.configuration.share.has).map(
-        host.status(of:))
+    init(_ host: ReplicaHost, _ map: (any MonitoredMap)?, groupsOfShards: [UInt32]) {
+      var groups: [GroupStatus] = []
+      let ids = groupsOfShards + (UInt32(groupsOfShards.count)..<UInt32(host.groupCount))
+      for (shard, id) in zip(UInt32(0)..., ids) where host.configuration.share.has(id) {
+        var group = host.status(of: id)
+        group.id = shard
+        groups.append(group)
+        planned[shard] = map?.voters(of: id).map(\.rawValue)
+        appVersions[shard] = (host.appMachine(of: id) as? any AppMachine)?.appVersion
+      }
+      self.groups = groups
       log = host.logStatus
       diskFaults = host.diskFaults
       lagBytes = host.lagBytes
       relayedPeers = host.relayedPeers
-      for group in groups {
-        planned[group.id] = map?.voters(of: group.id).map(\.rawValue)
-        appVersions[group.id] = (host.appMachine(of: group.id) as? any AppMachine)?.appVersion
-      }
     }
   }
 
@@ -48,6 +52,8 @@ struct LocalView: Sendable {
   let declaredVersions: [UInt32: Int]
   /// Milliseconds since 1970.
   let time: Int
+  /// By shard, the group that holds it.
+  let groupsOfShards: [UInt32]
   private let hasMap: Bool
   private let certificateExpiry: Int?
   private var parts: [Part] = []
@@ -58,7 +64,10 @@ struct LocalView: Sendable {
   {
     guard var view = await reactors.first?.inspect({ LocalView($0, $1, names) }) else { return nil }
     for reactor in reactors {
-      guard let part = await reactor.inspect({ Part($0, $1) }) else { return nil }
+      let groups = view.groupsOfShards
+      guard let part = await reactor.inspect({ Part($0, $1, groupsOfShards: groups) }) else {
+        return nil
+      }
       view.parts.append(part)
     }
     view.addGroups()
@@ -92,6 +101,7 @@ struct LocalView: Sendable {
       clients: 0,
       founders: [], nodes: nodes, shards: [], log: .init(bytes: 0, segments: 0, syncs: 0))
     hasMap = map != nil
+    groupsOfShards = map?.groupsOfShards ?? [0]
     isMember = host.isMember(of: map)
     isMapConfirmed = map?.isConfirmed ?? true
     declaredVersions = nodes.reduce(into: [:]) {
@@ -106,6 +116,7 @@ struct LocalView: Sendable {
       part.groups.map { StatusReport.Shard($0, planned: part.planned[$0.id]) }
     }
     report.shards = groups.sorted { $0.id < $1.id }
+    report.log.syncs = parts.reduce(0) { $0 + $1.log.writes }
     guard hasMap, let map = report.shards.popLast() else { return }
     report.mapVoters = map.role == "none" ? [] : map.members
     report.mapLearners = map.learners

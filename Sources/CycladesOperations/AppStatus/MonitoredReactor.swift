@@ -18,6 +18,8 @@ package protocol MonitoredMap {
   func lists(_ node: NodeID) -> Bool
   /// The nodes that should hold a group.
   func voters(of group: UInt32) -> [NodeID]
+  /// By shard, the group that holds it.
+  var groupsOfShards: [UInt32] { get }
 }
 
 extension Replica: MonitoredReactor {

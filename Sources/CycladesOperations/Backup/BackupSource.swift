@@ -11,6 +11,8 @@ package final class BackupSource {
     let backup: UInt64
     let id: UInt64
     let content: BackupQuery.Content?
+    /// The group that it holds.
+    let group: UInt32
     var heldUntil: Instant
     var usedAt: Instant
     var captured: (capture: BackupQuery.Capture, changeCount: UInt64)?
@@ -18,7 +20,11 @@ package final class BackupSource {
     var encoder: PartStream.Encoder?
     var stream: PartStream?
 
-    init(_ backup: UInt64, _ content: BackupQuery.Content?, lease: Int, on reactor: Reactor) {
+    init(
+      _ backup: UInt64, _ content: BackupQuery.Content?, of group: UInt32, lease: Int,
+      on reactor: Reactor
+    ) {
+      self.group = group
       self.backup = backup
       self.content = content
       id = reactor.random()
@@ -47,16 +53,20 @@ package final class BackupSource {
 
   package init(shardCount: Int) { self.shardCount = shardCount }
 
+  /// The answer that has a query sent again, to whichever group holds its shard then.
+  package static let askAgain = [BackupQuery.Status.pending.rawValue]
+
+  /// - Parameter context: Has the shard as its group.
   package func answer<State>(
-    _ query: [UInt8], _ machine: TypedMachine<State>, _ context: ApplyContext
+    _ query: [UInt8], _ machine: TypedMachine<State>, in group: UInt32, _ context: ApplyContext
   ) throws -> [UInt8] {
-    guard let host else { return [BackupQuery.Status.pending.rawValue] }
-    let answer = try answer(StateCodec.codable().decode(query), machine, context, host)
+    guard let host else { return Self.askAgain }
+    let answer = try answer(StateCodec.codable().decode(query), machine, in: group, context, host)
     return [answer.status.rawValue] + answer.body
   }
 
   private func answer<State>(
-    _ query: BackupQuery, _ machine: TypedMachine<State>, _ context: ApplyContext,
+    _ query: BackupQuery, _ machine: TypedMachine<State>, in group: UInt32, _ context: ApplyContext,
     _ host: ReplicaHost
   ) throws -> Answer {
     let shard = context.group
@@ -66,12 +76,12 @@ package final class BackupSource {
       return session
     }
     func begin(_ backup: UInt64, _ content: BackupQuery.Content?, lease: Int) throws -> Answer {
-      let session = open(backup, content, in: shard, lease: lease, host)
+      let session = open(backup, content, in: shard, of: group, lease: lease, host)
       if session.captured == nil {
-        if session.heldUntil > host.reactor.now, host.hasEntriesInFlight(in: shard) {
+        if session.heldUntil > host.reactor.now, host.hasEntriesInFlight(in: group) {
           return (.pending, [])
         }
-        capture(machine, context, into: session, host)
+        capture(machine, in: group, context, into: session, host)
       }
       return (.done, try StateCodec.codable().encode(session.captured!.capture))
     }
@@ -90,7 +100,7 @@ package final class BackupSource {
     case .confirm(let id):
       guard let session = use(id) else { return (.gone, []) }
       session.heldUntil = host.reactor.now
-      updateHold(of: shard, host)
+      updateHold(of: session.group, host)
       return (session.captured?.changeCount == machine.changeCount ? .done : .gone, [])
     case .read(let id, let index):
       guard let session = use(id) else { return (.gone, []) }
@@ -107,40 +117,43 @@ package final class BackupSource {
     case .keep(let id): return (use(id) == nil ? .gone : .done, [])
     case .discard(let backup):
       sessions[shard]?.removeAll { $0.backup == backup }
-      updateHold(of: shard, host)
+      updateHold(of: group, host)
       return (.done, [])
     }
   }
 
   /// A query that is sent again does not prolong the hold.
   private func open(
-    _ backup: UInt64, _ content: BackupQuery.Content?, in shard: UInt32, lease: Int,
+    _ backup: UInt64, _ content: BackupQuery.Content?, in shard: UInt32, of group: UInt32,
+    lease: Int,
     _ host: ReplicaHost
   ) -> Session {
     if let session = sessions[shard]?.first(where: { $0.backup == backup }) { return session }
-    let session = Session(backup, content, lease: lease, on: host.reactor)
+    let session = Session(backup, content, of: group, lease: lease, on: host.reactor)
     // An archiver makes one every second, and these must not displace the others.
     if content == .mark { sessions[shard]?.removeAll { $0.content == .mark } }
     sessions[shard] = sessions[shard, default: []].suffix(Self.sessionsMax - 1) + [session]
-    updateHold(of: shard, host)
+    updateHold(of: group, host)
     scheduleExpiry(on: host.reactor)
     return session
   }
 
-  private func updateHold(of shard: UInt32, _ host: ReplicaHost) {
-    host.holdProposals(
-      of: shard, until: sessions[shard]?.map(\.heldUntil).max() ?? host.reactor.now)
+  /// A group is held for as long as any of its shards is.
+  private func updateHold(of group: UInt32, _ host: ReplicaHost) {
+    let ends = sessions.values.joined().lazy.filter { $0.group == group }.map(\.heldUntil)
+    host.holdProposals(of: group, until: ends.max() ?? host.reactor.now)
   }
 
   private func capture<State>(
-    _ machine: TypedMachine<State>, _ context: ApplyContext, into session: Session,
+    _ machine: TypedMachine<State>, in group: UInt32, _ context: ApplyContext,
+    into session: Session,
     _ host: ReplicaHost
   ) {
     let actors = machine.state as? any ActorRecordSource
     let cut = AppBackup.Cut(
       cluster: host.configuration.cluster, stateType: actors == nil ? "\(State.self)" : nil,
       appVersion: machine.appVersion, time: context.time, slot: context.slot,
-      round: host.ballot(leading: context.group)?.round ?? 0)
+      round: host.ballot(leading: group)?.round ?? 0)
     let source = session.content == nil ? nil : machine.state as? any ArchiveSource
     session.captured = (
       .init(id: session.id, cut: cut, position: source?.archivePosition), machine.changeCount

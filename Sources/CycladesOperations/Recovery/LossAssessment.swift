@@ -17,8 +17,10 @@ package struct LossAssessment {
   package let groups: [QuorumLoss.GroupReport]
   package let lost: [NodeID]
 
-  package init(_ folders: [QuorumLoss], lost: Set<NodeID>) {
-    groups = folders.flatMap(\.groups).sorted { $0.id < $1.id }
+  /// - Parameter exists: False for a group that has yet to fork.
+  package init(_ folders: [QuorumLoss], lost: Set<NodeID>, exists: (UInt32) -> Bool = { _ in true })
+  {
+    groups = folders.flatMap(\.groups).filter { exists($0.id) }.sorted { $0.id < $1.id }
     self.lost = lost.sorted()
   }
 

@@ -9,7 +9,9 @@ extension ReplicatedConfiguration {
   /// Seeds the data folder of a founder that has no data yet.
   ///
   /// - Parameter layout: `nil` for a `Replicated`.
-  package func run(_ restore: AppRestore, layout: (shards: Int, replicationFactor: Int)?)
+  package func run(
+    _ restore: AppRestore, layout: (shards: Int, replicationFactor: Int)?, isOfActors: Bool = false
+  )
     async throws(ReplicationError)
   {
     if try SeededFolder.isInUse(directory) {
@@ -22,7 +24,11 @@ extension ReplicatedConfiguration {
     host.app = AppSettings(version: 1, groupCount: 1)
     let settings = layout.map {
       ShardSettings(
-        shards: $0.shards, replicationFactor: $0.replicationFactor, founders: resolved.founders)
+        shards: $0.shards, replicationFactor: $0.replicationFactor, founders: resolved.founders,
+        sharesGroups: isOfActors && sharesGroups)
+    }
+    if isOfActors, await settings?.adapted(toPeersOf: resolved, logger: logger) != nil {
+      return AppRestore.noteJoining(logger)
     }
     if let settings {
       host = try settings.applied(to: host, appVersion: 1)

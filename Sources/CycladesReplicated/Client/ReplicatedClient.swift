@@ -26,7 +26,9 @@ public struct ReplicatedClientConfiguration: Sendable {
     self.addresses = addresses
   }
 
-  package func connect(within connectTimeout: Duration? = nil) async throws(ReplicationError)
+  /// - Parameter preferred: The address of a node that it tries first.
+  package func connect(within connectTimeout: Duration? = nil, preferring preferred: String? = nil)
+    async throws(ReplicationError)
     -> ClientLink
   {
     guard !addresses.isEmpty, .zero < requestTimeout, requestTimeout <= CallKeys.timeoutMax else {
@@ -37,8 +39,9 @@ public struct ReplicatedClientConfiguration: Sendable {
     }
     for address in addresses { try ReplicationError.check(address: address, field: "addresses") }
     return try await ClientLink(
-      cluster: cluster, addresses: addresses, tls: tls, secret: secret, timeout: requestTimeout,
-      connectTimeout: connectTimeout, logger: logger)
+      cluster: cluster, addresses: (preferred.map { [$0] } ?? []) + addresses, tls: tls,
+      secret: secret, timeout: requestTimeout, connectTimeout: connectTimeout,
+      prefersFirst: preferred != nil, logger: logger)
   }
 }
 

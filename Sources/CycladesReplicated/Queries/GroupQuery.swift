@@ -39,7 +39,7 @@ struct GroupReport: Codable {
   /// The members in force, in order of preference.
   var voters: [UInt32]
   var learners: [UInt32]
-  /// Whether a membership is decided, and no quorum has logged yet that it is in force.
+  /// Whether a membership is decided, and no quorum has logged yet that it is in force. Also during a fork.
   var isChanging: Bool
   /// The epoch of the leader's map.
   var epoch: UInt64

@@ -2,21 +2,24 @@ import CycladesOperations
 import CycladesReplication
 import CycladesState
 
-/// Answers the `GroupQuery`s to one machine.
+/// Answers the `GroupQuery`s to the machines of one group.
 final class QueryHandler<State: ReplicatedState> {
   /// The largest state or answer that is sent.
   private let bytesMax: Int
   private let backups: BackupSource?
+  private let group: UInt32
   private let report: (_ group: UInt32) -> GroupReport?
   /// The log time until which a state that was too large to send is assumed to be so still.
   /// Otherwise each read would stall the reactor to encode it.
   private var oversizeUntil: UInt64 = 0
 
   init(
-    bytesMax: Int, backups: BackupSource? = nil, report: @escaping (_ group: UInt32) -> GroupReport?
+    bytesMax: Int, backups: BackupSource? = nil, group: UInt32 = 0,
+    report: @escaping (_ group: UInt32) -> GroupReport?
   ) {
     self.bytesMax = bytesMax
     self.backups = backups
+    self.group = group
     self.report = report
   }
 
@@ -50,10 +53,25 @@ final class QueryHandler<State: ReplicatedState> {
       }
     case .report:
       if let report = report(context.group) { return try GroupReport.codec.encode(report) }
-    case .backup: if let backups { return try backups.answer(body, machine, context) }
+    case .backup: if let backups { return try backups.answer(body, machine, in: group, context) }
     case nil: break
     }
     throw ReplicationError(.notDone, "its leader does not know this query; upgrade that node")
+  }
+
+  /// Answers a query to a `ShardGroup` itself, or to a shard that has left it.
+  func answer(withoutShard query: RawSpan, _ context: ApplyContext) -> Result<
+    [UInt8], ReplicationError
+  > {
+    switch query.littleEndianInteger(as: UInt8.self).flatMap(GroupQuery.init) {
+    case .report:
+      if let bytes = try? report(context.group).map(GroupReport.codec.encode) {
+        return .success(bytes)
+      }
+    case .backup: return .success(BackupSource.askAgain)
+    default: break
+    }
+    return .failure(ReplicationError(.notDone, "group \(context.group) does not hold the shard"))
   }
 
   private func encodedState(of machine: TypedMachine<State>, at time: UInt64) throws -> [UInt8] {

@@ -12,6 +12,8 @@ struct FolderRecovery {
   let time: UInt64
   /// One for each reactor.
   private var folders: [QuorumLoss] = []
+  /// The groups of the shards, as far as this node knows.
+  var layout: ShardLayout
   private let configuration: ReplicatedConfiguration
   private let host: HostConfiguration
   private let options: ReactorConfiguration
@@ -46,6 +48,7 @@ struct FolderRecovery {
         var recovery = FolderRecovery(
           report: RecoveryReport(node: host.node, lost: lost.sorted()),
           time: reactor.wallClockMilliseconds,
+          layout: ShardLayout(shardCount: shards, groupCount: shards),
           configuration: configuration, host: host, options: resolved.reactor, lost: lost)
         try recovery.read(on: reactor, makeMachine)
         try prepare(&recovery)
@@ -61,7 +64,9 @@ struct FolderRecovery {
     }.get()
   }
 
-  var assessment: LossAssessment { LossAssessment(folders, lost: lost) }
+  var assessment: LossAssessment {
+    LossAssessment(folders, lost: lost) { $0 < layout.groupCount || $0 >= layout.shardCount }
+  }
 
   /// The folder of a group's reactor.
   subscript(group: UInt32) -> QuorumLoss {
@@ -142,11 +147,14 @@ struct FolderRecovery {
     let logger = configuration.logger
     for group in assessment.groups where group.fate == .goesOn && group.id < shards {
       if report.resetShards.contains(Int(group.id)) { continue }
-      logger.info("shard \(group.id): \(LossAssessment.describe(group))")
       let kept = folders.copy(of: group.id)?.applied ?? 0
-      report.recovered.append(
-        .init(shard: Int(group.id), keptThrough: kept, discardedEntries: Int(group.last - kept)))
+      for shard in layout.shards(of: group.id) {
+        logger.info("shard \(shard): \(LossAssessment.describe(group))")
+        report.recovered.append(
+          .init(shard: Int(shard), keptThrough: kept, discardedEntries: Int(group.last - kept)))
+      }
     }
+    report.recovered.sort { $0.shard < $1.shard }
     if assessment.recoversAnyGroup { try QuorumLoss.recover(&folders) }
     logger.warning("\(report)")
   }

@@ -13,11 +13,11 @@ public struct ShardStatus: Sendable, Hashable {
   /// The leader; `nil` if none has answered.
   public let leader: NodeID?
 
-  init(_ report: GroupReport?, _ local: GroupStatus) {
+  init(_ shard: UInt32, _ report: GroupReport?, _ local: GroupStatus) {
     func known(voting: Bool) -> [UInt32] {
       (local.membership?.members ?? []).filter { $0.kind.votes == voting }.map(\.id.rawValue)
     }
-    shard = Int(local.id)
+    self.shard = Int(shard)
     members = (report?.voters ?? known(voting: true)).sorted().map { NodeID($0) }
     learners = (report?.learners ?? known(voting: false)).sorted().map { NodeID($0) }
     leader = report.map { NodeID($0.leader) }

@@ -62,7 +62,7 @@ extension Sharded {
 
   // MARK: For runtimes
 
-  /// Runs `make` on each reactor. That with index *i* has the shards whose remainder is *i*.
+  /// Runs `make` on each reactor. That with index *i* has the groups whose remainder is *i*.
   package func attach<Value: Sendable>(
     _ make: @escaping @Sendable (any ShardAccess<State>) -> Value
   ) async throws(ReplicationError) -> [Value] {

@@ -38,49 +38,75 @@ extension Sharded {
     let (configuration, isNew) = try await starting.findingCluster()
     let resolved = try await configuration.resolved()
     let logger = configuration.logger
-    func settings(_ founders: [NodeID]) throws(ReplicationError) -> ShardSettings {
+    let isOfActors = State.self is any RunOwner.Type
+    /// Actors take the layout of a cluster that exists.
+    func settings(_ founders: [NodeID], like existing: ShardSettings?) throws(ReplicationError)
+      -> ShardSettings
+    {
       let settings = ShardSettings(
-        shards: shards, replicationFactor: replicationFactor, founders: founders)
+        shards: shards, replicationFactor: replicationFactor, founders: founders,
+        sharesGroups: isOfActors && existing?.sharesGroups ?? configuration.sharesGroups)
       try settings.validate()
       return settings
     }
     let stored = try HostConfiguration.stored(in: configuration.directory)
     var founders = configuration.founders ?? stored?.founders
+    var announcement = configuration.search?.announcement
     if founders == nil, stored == nil, configuration.isJoining {
-      _ = try settings([configuration.node])
+      _ = try settings([configuration.node], like: nil)
       let start = try await resolved.askPeers(logger: logger)
-      if let announcement = start.announcement {
-        try settings(start.founders).check(joining: announcement)
-      }
+      announcement = start.announcement
       founders = start.founders
     }
-    let agreed = try settings(founders ?? Array(configuration.peers.keys))
-    if let announcement = configuration.search?.announcement {
-      try agreed.check(joining: announcement)
+    var agreed = try settings(
+      founders ?? Array(configuration.peers.keys),
+      like: announcement.flatMap(ShardSettings.init)
+        ?? stored.flatMap { ShardSettings(fingerprint: $0.initialState, founders: []) })
+    if let announcement { try agreed.check(joining: announcement) }
+
+    func prepareHost() async throws(ReplicationError) -> HostConfiguration {
+      var host = try agreed.applied(
+        to: resolved.host(founders: agreed.founders),
+        appVersion: configuration.appVersion ?? State.appVersion,
+        acceptsChangedResults: configuration.acceptsChangedResults)
+      host.app?.holdVersion(configuration.holdsAppVersion)
+      if let inquiry = try agreed.foundingInquiry(host, names: configuration.peers) {
+        host.isJoining = try await inquiry.ask(reactor: resolved.reactor, logger: logger).isJoining
+      }
+      return host
     }
-    var host = try agreed.applied(
-      to: resolved.host(founders: agreed.founders),
-      appVersion: configuration.appVersion ?? State.appVersion,
-      acceptsChangedResults: configuration.acceptsChangedResults)
-    host.app?.holdVersion(configuration.holdsAppVersion)
-    if let inquiry = try agreed.foundingInquiry(host, names: configuration.peers) {
-      host.isJoining = try await inquiry.ask(reactor: resolved.reactor, logger: logger).isJoining
+    let mayAdapt = isOfActors && announcement == nil
+    if mayAdapt, configuration.isJoining,
+      let other = await agreed.adapted(toPeersOf: resolved, logger: logger)
+    {
+      agreed = other
     }
-    let replicas = (0..<shards).map { shard in
+    let host: HostConfiguration
+    do { host = try await prepareHost() } catch {
+      guard mayAdapt, let other = await agreed.adapted(toPeersOf: resolved, logger: logger) else {
+        throw error
+      }
+      agreed = other
+      host = try await prepareHost()
+    }
+    let layout = KnownLayout(agreed.foundingLayout)
+    // Actors have no events or leaderships for tasks.
+    let replicas = (0..<(isOfActors ? 0 : shards)).map { shard in
       ReplicaEvents { logger.warning("\($0)", metadata: ["group": "\(shard)"]) }
     }
     let threads = try ShardThread<State>.start(
       count: configuration.reactors, resolved, host, logger: logger
-    ) { reactor, host, siblings, onFailure in
+    ) { [agreed] reactor, host, siblings, onFailure in
       try ShardNode(
         initial, agreed, host, addresses: configuration.peers,
         skipping: configuration.skippedCommands, runner: runner, replicas: replicas,
-        siblings: siblings, registration: configuration.registration,
+        siblings: siblings, layout: layout, registration: configuration.registration,
         evictionGrace: configuration.evictionGrace, reactor: reactor,
         resolver: NameResolver(reactor), logger: logger, onFailure: onFailure)
     }
     await monitor.attach(threads)
-    let sharded = Sharded(node: configuration.node, agreed, threads, monitor, replicas: replicas)
+    let sharded = Sharded(
+      node: configuration.node, agreed, threads, monitor, layout, replicas: replicas)
     await sharded.limitMemory(configuration)
     if isNew {
       await configuration.awaitAddition { _ in try await sharded.addItself(configuration) }
@@ -105,5 +131,17 @@ extension Sharded {
       await node.stop()
       throw error
     }
+  }
+}
+
+extension ShardSettings {
+  /// For a node with a blank folder whose peers run a cluster that differs only in its layout: those settings.
+  func adapted(toPeersOf replica: ReplicaConfiguration, logger: Logger) async -> ShardSettings? {
+    let other = with(sharedGroups: !sharesGroups)
+    guard other.sharesGroups != sharesGroups, let host = try? replica.host(founders: founders),
+      (try? HostConfiguration.incarnation(ofBlank: host.directory)) != nil,
+      let peers = try? await host.foundingsOfPeers(reactor: replica.reactor, logger: logger)
+    else { return nil }
+    return peers.contains { $0.isRunning && $0.initialState == other.fingerprint } ? other : nil
   }
 }

@@ -41,4 +41,9 @@ extension MapTracker: MonitoredMap {
   }
 
   func lists(_ node: NodeID) -> Bool { map[node] != nil }
+
+  var groupsOfShards: [UInt32] {
+    let layout = knownLayout
+    return (0..<UInt32(layout.shardCount)).map(layout.group)
+  }
 }

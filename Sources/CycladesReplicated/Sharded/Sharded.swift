@@ -35,14 +35,15 @@ public final class Sharded<State: ReplicatedState>: Sendable {
 
   init(
     node: NodeID, _ settings: ShardSettings, _ threads: [ShardThread<State>], _ monitor: AppMonitor,
-    replicas: [ReplicaEvents]
+    _ layout: KnownLayout, replicas: [ReplicaEvents]
   ) {
     self.replicas = replicas
     self.node = node
     self.settings = settings
     self.threads = threads
     self.monitor = monitor
-    sinks = threads.map(\.queue)
+    sinks =
+      settings.sharesGroups ? [ShardRouter(threads.map(\.queue), layout)] : threads.map(\.queue)
     BackupCoordinator(sinks, shardCount: settings.shards).register(in: services)
     monitor.register(in: services)
     let clients = ClientGateway.handler(sinks, coder, services)

@@ -10,6 +10,7 @@ package final class SimulatedShardNode<State: ReplicatedState> {
   private let node: ShardNode<State>
   private let world: World
   private var queue: CallQueue?
+  private var router: ShardRouter?
 
   private static func address(_ node: NodeID) -> SocketAddress {
     World.address(of: Int(node.rawValue) - 1, port: 7200)
@@ -19,7 +20,7 @@ package final class SimulatedShardNode<State: ReplicatedState> {
   package init(
     _ id: NodeID, _ initial: State, shards: Int, founders: [NodeID], in world: World,
     directory: String, restoring restore: AppRestore? = nil, appVersion: Int = State.appVersion,
-    holdsAppVersion: Bool = false, logger: Logger,
+    holdsAppVersion: Bool = false, sharesGroups: Bool = false, logger: Logger,
     onFailure: @escaping (ReplicationError) -> Void
   ) throws {
     var options = ReactorConfiguration()
@@ -37,7 +38,8 @@ package final class SimulatedShardNode<State: ReplicatedState> {
     host.limits.segmentBytes = 64 << 10
     host.limits.logBytesTarget = 128 << 10
     host.isJoining = !founders.contains(id)
-    let settings = ShardSettings(shards: shards, replicationFactor: 3, founders: founders)
+    let settings = ShardSettings(
+      shards: shards, replicationFactor: 3, founders: founders, sharesGroups: sharesGroups)
     let resolver = NameResolver(reactor) { name, done in
       done(Result { () throws(TransportError) in try SocketAddress(parsing: name) })
     }
@@ -79,7 +81,21 @@ package final class SimulatedShardNode<State: ReplicatedState> {
   /// Takes the calls of tasks.
   package var calls: any CallSink {
     if queue == nil { queue = CallQueue(node.calls) }
-    return queue!
+    if router == nil, node.client.settings.sharesGroups {
+      let layout = KnownLayout(node.layout.current)
+      router = ShardRouter([queue!], layout)
+      follow(with: layout)
+    }
+    return router ?? queue!
+  }
+
+  /// Tasks learn of forks late, as those of a node without a replica do.
+  private func follow(with layout: KnownLayout) {
+    node.client.later(after: .milliseconds(700)) {
+      [weak self, count = node.layout.current.groupCount] in
+      layout.note(groupCount: count)
+      self?.follow(with: layout)
+    }
   }
 
   /// Adds a node to the cluster or removes it; `done` hears whether that is complete.

@@ -13,7 +13,7 @@ package struct Founding: Sendable {
   /// What its data folder began with.
   var source = FoundingSource.initialState
   /// Whether its cluster may have acknowledged something.
-  var isRunning = false
+  package internal(set) var isRunning = false
   /// The data folder with which it has met the asking node: 0 for none, `nil` if it does not tell.
   var recordedFolder: UInt64?
 

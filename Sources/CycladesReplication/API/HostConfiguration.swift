@@ -14,6 +14,8 @@ public struct GroupConfiguration: Sendable {
   /// Of a group that is added while the cluster runs: its founding voters with their data folders. A
   /// node that has lost its folder can then not found the group a second time.
   private(set) var founders: [Member]?
+  /// Whether the group is not founded, but begins with a `Fork`. `members` is then only where to look for it.
+  package var isForked = false
 
   /// Slots that may be proposed beyond the last decided one. A membership change takes effect this
   /// many slots after it is decided. Identical on all nodes and never changed.

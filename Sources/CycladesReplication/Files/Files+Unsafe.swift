@@ -344,16 +344,30 @@ package enum Files {
     }
   }
 
+  /// Gives a file that never changes a second name. A file system without hard links gets a copy.
+  static func link(_ path: String, to newPath: String, in folder: String) throws(ReplicationError) {
+    try ifPresent(remove(newPath))
+    if unsafe Glibc.link(path, newPath) == 0 { return }
+    try replace(newPath, in: folder, withStartOf: path, byteCount: size(of: path), tail: [])
+  }
+
   /// Replaces a file with a copy of its first `offset` bytes followed by `tail`, like `replace`:
   /// for when a change in place would rewrite a physical sector of the bytes that stay.
   static func replaceTail(
     of path: String, in folder: String, from offset: Int, with tail: [UInt8]
   ) throws(ReplicationError) {
-    let source = try open(path, O_RDONLY)
+    try replace(path, in: folder, withStartOf: path, byteCount: offset, tail: tail)
+  }
+
+  private static func replace(
+    _ path: String, in folder: String, withStartOf sourcePath: String, byteCount offset: Int,
+    tail: [UInt8]
+  ) throws(ReplicationError) {
+    let source = try open(sourcePath, O_RDONLY)
     defer { close(source) }
     try replace(path, in: folder) { file, name throws(ReplicationError) in
       for start in stride(from: 0, to: offset, by: chunkBytes) {
-        let chunk = try read(source, path, at: start, count: min(chunkBytes, offset - start))
+        let chunk = try read(source, sourcePath, at: start, count: min(chunkBytes, offset - start))
         try write(chunk, to: file, name, at: start)
       }
       try write(tail, to: file, name, at: offset)

@@ -22,7 +22,7 @@ extension Group {
   /// the queries.
   func iterationEnding(isBatching: Bool, commitWait: CommitWait, now: UInt64) {
     if !isBatching, now >= heldUntil, !incoming.isEmpty || !queries.overdue.isEmpty {
-      let wait = commitWait.nanoseconds(hasManyOrigins: incoming.origins.areMany)
+      let wait = commitWait.nanoseconds(hasManyOrigins: incoming.origins.areMany || forking != nil)
       if now < proposedAt + wait, queries.overdue.isEmpty, awaitsCommit {
         host.scheduleIteration(within: wait)
       } else {
@@ -64,13 +64,22 @@ extension Group {
   /// Proposes the command that raises the machine to a version that is served, once that is possible.
   func proposeSwitch() {
     guard !hasProposedSwitch, core.canPropose, let machine = machine as? any VersionedMachine,
-      let version = host.switchTarget(of: self),
-      let payload = incoming.payload(
-        ofOwn: machine.switchCommand(to: version), session: max(1, reactor.random()), time: time)
+      let version = host.switchTarget(of: self)
     else { return }
+    // First, because the entry may be applied at once.
     hasProposedSwitch = true
+    if !propose(own: machine.switchCommand(to: version)) { hasProposedSwitch = false }
+  }
+
+  /// Proposes a command of the leader itself; false if that is not possible now.
+  func propose(own command: [UInt8]) -> Bool {
+    wake()
+    guard core.canPropose,
+      let payload = incoming.payload(ofOwn: command, session: max(1, reactor.random()), time: time)
+    else { return false }
     _ = core.propose(payload, into: &effects.value)
     runEffects()
+    return true
   }
 
   private func proposeEmpty(extra: UInt64 = 0) {

@@ -53,7 +53,10 @@ final class Group {
   /// Both are set if the machine holds an app's typed state.
   private let history: AppHistory?
   private(set) var app: (any AppMachine)?
-  private(set) var runMachine: (any RunMachine)?
+  /// The machine, if it holds several shards.
+  private(set) var forking: (any ForkingMachine)?
+  private var ownRuns: [ShardRuns] = []
+  var shardRuns: [ShardRuns] { forking?.shardRuns ?? ownRuns }
 
   /// Whether the machine has a cluster version that is only replayed; see `VersionFloor`.
   private(set) var isBelowFloor = false
@@ -162,7 +165,8 @@ final class Group {
     announcing = machine as? any AnnouncingMachine
     audited = machine as? any IntermittentlyAuditedMachine
     app = history == nil ? nil : machine as? any AppMachine
-    runMachine = app as? any RunMachine
+    forking = app as? any ForkingMachine
+    ownRuns = app == nil || forking != nil ? [] : machine.shardRuns(in: index)
     checkFloor()
   }
 
@@ -270,7 +274,7 @@ final class Group {
   var snapshotHead: SnapshotHead {
     SnapshotHead(
       logTime: logTime, schedule: core.schedule, sessions: sessions, chain: chain,
-      runs: runMachine?.runs.all ?? [])
+      runs: app == nil ? [] : machine.namedRuns)
   }
 
   /// Installs a durable snapshot in place of the entries up to `slot`.

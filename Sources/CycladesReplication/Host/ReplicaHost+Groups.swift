@@ -38,7 +38,7 @@ extension ReplicaHost {
 
   /// Whether this host has one of a group's first replicas.
   func isFounder(of group: GroupConfiguration) -> Bool {
-    configuration.share.has(group.id) && group.members.contains(node)
+    configuration.share.has(group.id) && !group.isForked && group.members.contains(node)
       && group.founders?.contains { $0.id == node && $0.incarnation == incarnation } != false
   }
 }

@@ -122,9 +122,20 @@ extension ReplicaHost {
     let isNeeded =
       header.kind == .canvass && header.flags != Frames.forNonMember && forgotten > 0
       && header.commit >= forgotten
-    guard header.kind == .heartbeat || header.kind == .accept || isNeeded, replicas[group] == nil,
-      !storage.isDropping(group), group < folder.superblock.durable.groups.count
+    let isLed = header.kind == .heartbeat || header.kind == .accept
+    guard replicas[group] == nil, !storage.isDropping(group),
+      group < folder.superblock.durable.groups.count, app?.forks.isSeeding(group) != true
     else { return nil }
+    if forgotten == 0, groupConfigurations[group].isForked {
+      // An empty replica must not vote, or it could found the group from nothing. The group may need this
+      // node for its first election, so a candidate counts too.
+      let isMember = isLed || header.kind == .canvass && header.flags != Frames.forNonMember
+      if isMember, header.commit > 1, app?.forks.hasMissedFork(of: group) == true {
+        storage.append(dropOf: group, through: header.commit - 1)
+      }
+      return nil
+    }
+    guard isLed || isNeeded else { return nil }
     if forgotten == 0, header.commit > 0,
       groupConfigurations[group].members.contains(node)
     {

@@ -9,6 +9,12 @@ import Logging
 extension ReplicaHost {
   func received(_ frame: RawSpan, from peer: NodeID, retained: () -> Bytes) -> Bool {
     if isStopping || passOn(frame, from: peer, retained) { return true }
+    return handle(frame, from: peer, retained: retained)
+  }
+
+  /// Handles a frame that is for this host.
+  @inline(__always) func handle(_ frame: RawSpan, from peer: NodeID, retained: () -> Bytes) -> Bool
+  {
     guard let header = try? WireHeader(verifying: frame, cluster: cluster) else {
       return refuseCorruptFrame(from: peer)
     }

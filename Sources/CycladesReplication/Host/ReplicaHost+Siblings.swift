@@ -15,12 +15,15 @@ package protocol SiblingHosts: AnyObject {
   func total(reclaimableBytes: Int) -> Int
   /// Calls `scrubRuns` on the others.
   func scrubRuns()
+  /// Delivers the seed of a fork to another host's `ReplicaHost.received(_:)`.
+  func pass(_ seed: ForkSeed, to host: Int)
 }
 
 extension SiblingHosts {
   /// For hosts without runs.
   package func total(reclaimableBytes: Int) -> Int { reclaimableBytes }
   package func scrubRuns() {}
+  package func pass(_ seed: ForkSeed, to host: Int) {}
 }
 
 extension ReplicaHost {
@@ -39,8 +42,8 @@ extension ReplicaHost {
       let header = try? WireHeader(verifyingHeaderOf: frame, cluster: cluster),
       header.kind != .notice, header.kind != .bundle, header.kind != .hello
     else { return false }
-    if header.kind == .pulse {
-      // Every host needs heartbeats: a leader that sees no live peer lets its group go quiet.
+    // Every host needs heartbeats: a leader that sees no live peer lets its group go quiet.
+    if header.kind == .pulse || isOfRunOfAnyHost(header) {
       for host in 0..<configuration.share.count where host != configuration.share.index {
         siblings.pass(
           retained(), from: peer, incarnation: peerDirectory.incarnation(of: peer), to: host)
@@ -52,6 +55,15 @@ extension ReplicaHost {
       retained(), from: peer, incarnation: peerDirectory.incarnation(of: peer),
       to: configuration.share.owner(of: header.group))
     return true
+  }
+
+  /// The frames of a run name its shard. Where groups fork, any host may have that, and two during a fork.
+  private func isOfRunOfAnyHost(_ header: WireHeader) -> Bool {
+    switch header.kind {
+    case .snapshotHead, .snapshotPart, .snapshotEnd, .snapshotOffer, .snapshotPull:
+      SnapshotID(header).lastSeal != nil && groupConfigurations.contains(where: \.isForked)
+    default: false
+    }
   }
 
   /// Passes on a bundle's record for a group of another host, as a frame; false if it is for this one.
@@ -87,6 +99,6 @@ extension ReplicaHost {
       return receivedHeartbeat(header, body, from: peer)
     }
     // A corrupt frame was corrupted in transit, and is dropped like a lost one.
-    _ = received(frame.span, from: peer) { frame }
+    _ = handle(frame.span, from: peer) { frame }
   }
 }

@@ -23,7 +23,10 @@ extension ReplicaHost {
     _ group: UInt32, _ context: RequestContext, byteCount: Int,
     _ encode: (UnsafeMutableRawPointer) -> Void
   ) {
-    batching.noteCommand()
+    // The commands of several shards are batches already, and come in waves.
+    if app == nil || group >= replicas.count || replicas[Int(group)]?.forking == nil {
+      batching.noteCommand()
+    }
     submit(group, context) { forwarder in
       defer { if batching.isFirstBatchFull { forwarder.sealFirstBatch() } }
       return forwarder.write(context, byteCount) { builder throws(TransportError) in

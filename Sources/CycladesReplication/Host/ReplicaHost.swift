@@ -371,7 +371,19 @@ public final class ReplicaHost {
     busy.keep { !forwarders[$0].isIdle || replicas[$0]?.hasWork == true }
     snapshots.tick(now)
     app?.tick(now)
-    reactor.schedule(after: Self.tickInterval) { self.tick() }
+    reactor.schedule(
+      after: isCalm ? reactor.delay(untilMultipleOf: calmTickInterval) : Self.tickInterval
+    ) { self.tick() }
+  }
+
+  /// Whether it hosts an app that has nothing to do but heartbeats.
+  package var isCalm: Bool { app != nil && awake.groups.isEmpty && busy.groups.isEmpty }
+
+  /// Short enough for the heartbeats and the watchdog.
+  private var calmTickInterval: Duration {
+    let timing = configuration.timing
+    let nanoseconds = min(25_000_000, timing.heartbeat / 2, timing.electionTimeout / 12)
+    return max(Self.tickInterval, .nanoseconds(nanoseconds))
   }
 
   /// Frees the memory of removed data, a part per loop iteration. Commands do this as they run, so
@@ -644,6 +656,7 @@ extension ReplicaHost: SnapshotsHost {
   var runs: RunStore? { app?.runs }
   var runSource: (any RunSource)? { app?.runs?.transfers }
   func replica(_ group: Int) -> Group? { member(group) }
+  func isSeeding(_ group: Int) -> Bool { app?.forks.isSeeding(group) == true }
   package func isReachable(_ peer: NodeID) -> Bool { peerDirectory.canServeRequests(peer) }
   func takeTurnToEncode(_ replica: Group) -> Bool { app?.encodings.takeTurn(replica) ?? true }
   func makeMachine(_ group: Int) -> any StateMachine { newMachine(UInt32(group)) }

@@ -14,6 +14,8 @@ protocol SnapshotsHost: SnapshotReceiverHost, SnapshotProviderHost {
   var held: [Int] { get }
   func replica(_ group: Int) -> Group?
   func makeMachine(_ group: Int) -> any StateMachine
+  /// See `ForkSeeder`.
+  func isSeeding(_ group: Int) -> Bool
   /// Stops the host.
   func fail(_ error: ReplicationError, _ message: Logger.Message)
   /// See `EncodingScheduler`.
@@ -61,7 +63,7 @@ final class Snapshots: SnapshotWriterOwner {
   /// Until when each snapshot is kept for a peer that is pulling it.
   private var pulledUntil: [SnapshotID: UInt64] = [:]
   /// By group, the runs of snapshots that failed, perhaps after their files got their names.
-  private var unconfirmedRuns: [Int: [Run]] = [:]
+  private var unconfirmedRuns: [Int: [NamedRun]] = [:]
   private var refreshes = SnapshotRefreshes()
   private var writer: SnapshotWriter?
   private var writeBeganAt: UInt64 = 0
@@ -134,7 +136,7 @@ final class Snapshots: SnapshotWriterOwner {
       writer?.cancel()
       writer = nil
     }
-    receivers.removeValue(forKey: group)?.cancel()
+    cancelReceiving(group)
     loaders.removeValue(forKey: group)?.cancel()
     retiring.removeAll { $0.id.group == UInt32(group) }
     stored[group] = nil
@@ -197,12 +199,15 @@ final class Snapshots: SnapshotWriterOwner {
   // MARK: Runs
 
   /// Writes a snapshot if the stored one keeps runs that were merged, and that outweigh it.
-  func release(runsOutside current: [Run], of group: Int, now: UInt64) {
+  func release(runsOutside current: [ShardRuns], of group: Int, now: UInt64) {
     // This one may make the room that another group's has lacked.
     guard writer == nil, now >= writeAgainAt || lackedRoom && fits(bytesToWrite(group)),
       let snapshot = stored[group]
     else { return }
-    let dead = snapshot.runs.filter { run in !current.contains { $0.info == run.info } }
+    let dead = snapshot.runs.filter { named in
+      let owner = current.first { $0.shard == named.shard ?? group }
+      return owner?.machine.runs.all.contains { $0.info == named.run.info } != true
+    }.map(\.run)
     let deadBytes = dead.reduce(0) { $0 + $1.info.byteCount }
     if deadBytes > (space.isShort ? 1 : 4) * snapshot.byteCount
       || dead.contains(where: { $0.health != .intact })
@@ -212,8 +217,9 @@ final class Snapshots: SnapshotWriterOwner {
   }
 
   /// Continues or gives up a snapshot that waits for runs, after the write of one has ended.
-  func runWasWritten(of group: Int, error: ReplicationError?) {
-    guard let writer, writer.id.group == UInt32(group) else { return }
+  func runWasWritten(of shard: Int, error: ReplicationError?) {
+    guard let writer, writer.runs.contains(where: { $0.shard ?? Int(writer.id.group) == shard })
+    else { return }
     guard let error, writer.awaitsRuns else { return writer.resume() }
     writer.cancel()
     notWritten(writer.id, error)
@@ -222,9 +228,9 @@ final class Snapshots: SnapshotWriterOwner {
   /// Sends a frame of a run, and keeps the snapshots that name it for the peer.
   func provide(_ index: Int, ofRun file: StoredSnapshot, to peer: NodeID) {
     let until = host.reactor.now.nanoseconds + SnapshotReceiver.abortTimeout
-    for case let snapshot? in [stored[Int(file.id.group)]] + retiring
+    for case let snapshot? in stored + retiring
     where pulledUntil[snapshot.id] != nil
-      && snapshot.runs.contains(where: { $0.info == file.runs[0].info })
+      && snapshot.runs.contains(where: { SnapshotID($0, in: snapshot.id.group) == file.id })
     {
       pulledUntil[snapshot.id] = until
     }
@@ -251,7 +257,9 @@ final class Snapshots: SnapshotWriterOwner {
 
   /// The room for the runs that the write buffers will become. Until then, the log or a snapshot has their rows.
   private var unsealedBytes: Int {
-    host.held.reduce(0) { $0 + (host.replica($1)?.runMachine?.unsealedByteCount ?? 0) }
+    host.held.flatMap { host.replica($0)?.shardRuns ?? [] }.reduce(0) {
+      $0 + $1.machine.unsealedByteCount
+    }
   }
 
   /// Measures the disk once a second, sooner under fast writes, and on every tick while space is short.
@@ -538,11 +546,13 @@ final class Snapshots: SnapshotWriterOwner {
   /// Whether a snapshot of the group is arriving.
   func isReceiving(_ group: Int) -> Bool { receivers[group]?.isStalled == false }
 
+  func cancelReceiving(_ group: Int) { receivers.removeValue(forKey: group)?.cancel() }
+
   private func tickReceivers(_ now: UInt64) {
     for (group, receiver) in receivers.sorted(by: { $0.key < $1.key }) {
       // The replica may have caught up from another peer's log.
       if receiver.isStalled, !wants(receiver.id) {
-        receivers.removeValue(forKey: group)?.cancel()
+        cancelReceiving(group)
         continue
       }
       receiver.bytesAheadMax = Self.bytesAheadMax / max(1, receivers.count)
@@ -593,7 +603,9 @@ final class Snapshots: SnapshotWriterOwner {
 
   private func consider(_ offer: WireHeader, from peer: NodeID, _ now: UInt64) {
     let group = Int(offer.group)
-    guard let replica = host.replica(group), offer.count >= 2, wants(SnapshotID(offer)) else {
+    guard let replica = host.replica(group), offer.count >= 2, wants(SnapshotID(offer)),
+      !host.isSeeding(group)
+    else {
       return
     }
     if let receiver = receivers[group] {
@@ -638,13 +650,7 @@ final class Snapshots: SnapshotWriterOwner {
         self.writer = nil
       }
       guard let state else { return load(snapshot, into: replica) }
-      store(snapshot)
-      if replica.core.canInstall(through: snapshot.slot) {
-        host.log.installed(group: group, through: snapshot.slot)
-        replica.install(state, through: snapshot.slot)
-      } else {
-        replica.rebuild(from: state, after: snapshot.slot)
-      }
+      install(state, snapshot, into: replica)
       Coverage.mark(.snapshotInstalled)
       counters.installed += 1
       host.logger.info(
@@ -653,6 +659,15 @@ final class Snapshots: SnapshotWriterOwner {
           "group": "\(group)", "slot": "\(snapshot.slot)", "bytes": "\(snapshot.byteCount)",
         ])
     }
+  }
+
+  func install(_ state: SnapshotAssembly.State, _ snapshot: StoredSnapshot, into replica: Group) {
+    store(snapshot)
+    guard replica.core.canInstall(through: snapshot.slot) else {
+      return replica.rebuild(from: state, after: snapshot.slot)
+    }
+    host.log.installed(group: replica.index, through: snapshot.slot)
+    replica.install(state, through: snapshot.slot)
   }
 
   /// Replaces a replica's state without holding both. The old snapshot and the log stay on disk

@@ -124,6 +124,8 @@ package struct QuorumLoss {
         loaded[index]?.state
         ?? SnapshotAssembly.State(machine: makeMachine(group.id), head: SnapshotHead())
       let history = history(of: index)
+      // Its fork has not happened, or not here.
+      if group.isForked, loaded[index] == nil { found.isDropped = true }
       if loaded[index] == nil {
         try history?.prepare(start.machine, hasEntries: !found.index.isEmpty)
       }
@@ -281,7 +283,7 @@ package struct QuorumLoss {
       group: reports[index].id, slot: slot, number: .random(in: 1...UInt64.max))
     let head = SnapshotHead(
       logTime: state.logTime, schedule: state.paxos.schedule, sessions: state.sessions,
-      chain: state.chain, runs: (state.machine as? any RunMachine)?.runs.all ?? [])
+      chain: state.chain, runs: state.machine.namedRuns)
     try folder.writeSnapshot(id, head) { try state.machine.snapshot().readAll($0) }
   }
 
@@ -348,25 +350,48 @@ extension QuorumLoss {
     reports[index].fate = .goesOn
   }
 
-  /// Reads the runs of a group that has no other replica; `nil` if they are intact. Call
-  /// `discardDamage` with it.
-  package func salvage(_ group: UInt32) throws -> RunSalvage? {
-    guard [.goesOn, .isAlone].contains(reports[Int(group)].fate) else { return nil }
-    return try (machine(of: group) as? any RunMachine).flatMap { try RunSalvage($0.runs) }
+  /// Starts the group of a fork as a running node would, unless its founders can do that themselves.
+  ///
+  /// - Parameter machine: A new machine of the group.
+  package mutating func begin(_ seed: ForkSeed, in machine: any StateMachine)
+    throws(ReplicationError)
+  {
+    let (fork, index) = (seed.fork, Int(seed.fork.group))
+    let membership = Membership(number: 0, members: fork.founders)
+    let fate = fate([membership], 0, isEmpty: false)
+    if fate == .hasQuorum || fate == .absent { return }
+    states[index] = try RecoveredState(
+      seed.state(in: machine, runs: seed.linkRuns(into: folder.path)),
+      RecoveredGroup(commit: fork.slot, index: SlotIndex(base: fork.slot)),
+      configuration.groups[index], segments: [], cluster: cluster, pool: pool)
+    reports[index] = GroupReport(
+      id: fork.group, membership: membership, last: fork.slot, commit: fork.slot, unreadable: 0,
+      fate: fate == .isAlone ? .goesOn : fate)
   }
 
-  /// Has a group continue with what is readable of its runs. The old files stay until the next start.
+  /// This node, as the only founder of a group.
+  package var ownMember: Member {
+    Member(id: configuration.node, incarnation: folder.identity.incarnation)
+  }
+
+  /// Reads the runs of a shard whose group has no other replica; `nil` if they are intact. Call
+  /// `discardDamage` with it.
+  package func salvage(_ own: ShardRuns, in group: UInt32) throws -> RunSalvage? {
+    guard [.goesOn, .isAlone].contains(reports[Int(group)].fate) else { return nil }
+    return try RunSalvage(own.machine.runs)
+  }
+
+  /// Has a shard continue with what is readable of its runs. The old files stay until the next start.
   package mutating func discardDamage(
-    of group: UInt32, _ salvage: RunSalvage, keeping isKept: RunSalvage.Filter
+    of own: ShardRuns, in group: UInt32, _ salvage: RunSalvage, keeping isKept: RunSalvage.Filter
   ) throws {
-    let machine = machine(of: group) as! any RunMachine
-    let id = SnapshotID(run: salvage.info, of: Int(group))
+    let id = SnapshotID(run: salvage.info, of: own.shard)
     var (salvage, run) = (salvage, Run?.none)
     try folder.writeSnapshot(id, nil) {
-      run = try salvage.merge(fold: machine.fold, keeping: isKept, $0)
+      run = try salvage.merge(fold: own.machine.fold, keeping: isKept, $0)
     }
     run!.attach(to: folder.path(of: id))
-    machine.runs = RunSet([run!])
+    own.machine.runs = RunSet([run!])
     reports[Int(group)].fate = .goesOn
   }
 

@@ -20,6 +20,9 @@ package final class SeededFolder: @unchecked Sendable {
 
   /// The groups of which this node is a founder.
   package let groups: [Int]
+  /// The number of the app's groups that are founded, and whether others are left to fork.
+  package let foundedGroupCount: Int
+  package let hasForkedGroups: Bool
   private let path: String
   private let start: Start
   private let source: FoundingSource
@@ -82,9 +85,14 @@ package final class SeededFolder: @unchecked Sendable {
     path = configuration.directory
     self.start = start
     self.source = source
-    groups = configuration.groups.filter { $0.members.contains(configuration.node) }.map {
-      Int($0.id)
+    hasForkedGroups = configuration.groups.contains(where: \.isForked)
+    foundedGroupCount = configuration.groups.prefix(configuration.app?.groupCount ?? 0).count {
+      !$0.isForked
     }
+    groups = configuration.groups.filter { !$0.isForked && $0.members.contains(configuration.node) }
+      .map {
+        Int($0.id)
+      }
     try Files.makeFolder(path)
     lock = try Files.lock(path + "/lock")
     guard try !Self.isInUse(path) else {
@@ -115,41 +123,44 @@ package final class SeededFolder: @unchecked Sendable {
   /// Starts the cluster at the latest version, which it otherwise reaches once all nodes have met.
   package func requireLatestVersion() { requiredVersion = AppSettings.latestVersion }
 
-  /// Writes the run that a group's machine has just sealed, so that it leaves the memory.
-  package func writeRuns(of machine: any RunMachine, _ group: Int) throws(ReplicationError) {
-    try folders[group % folders.count].write(machine.runs.all, of: group)
-    while case let newest = machine.runs.all.suffix(Self.fanIn), newest.count == Self.fanIn,
+  /// Writes the run that a shard of a group has just sealed, so that it leaves the memory.
+  package func writeRuns(of own: ShardRuns, in group: Int) throws(ReplicationError) {
+    let runs = own.machine.runs.all.map { NamedRun(shard: own.shard, run: $0) }
+    try folders[group % folders.count].write(runs, of: group)
+    while case let newest = own.machine.runs.all.suffix(Self.fanIn), newest.count == Self.fanIn,
       newest.first?.sealCount == newest.last?.sealCount
     {
-      try merge(Array(newest), of: machine, group)
+      try merge(Array(newest), of: own, in: group)
     }
   }
 
-  private func merge(_ inputs: [Run], of machine: any RunMachine, _ group: Int)
-    throws(ReplicationError)
-  {
+  /// Leaves a shard with one run.
+  package func mergeRuns(of own: ShardRuns, in group: Int) throws(ReplicationError) {
+    if own.machine.runs.count > 1 { try merge(own.machine.runs.all, of: own, in: group) }
+  }
+
+  private func merge(_ inputs: [Run], of own: ShardRuns, in group: Int) throws(ReplicationError) {
     let folder = folders[group % folders.count]
-    let merge = RunMerge(inputs, fold: machine.fold)
-    let id = SnapshotID(run: merge.info, of: group)
+    let merge = RunMerge(inputs, fold: own.machine.fold)
+    let id = SnapshotID(run: merge.info, of: own.shard)
     try folder.writeSnapshot(id, nil) { try merge.readAll($0) }
     merge.run!.attach(to: folder.path(of: id))
-    machine.runs.adopt(merge.run!)
+    own.machine.runs.adopt(merge.run!)
     for run in inputs { try Files.remove(run.path!) }
   }
 
   /// Stores the state of one of `groups`, as the parts of a snapshot.
   package func write(
-    _ group: Int, runsOf machine: (any RunMachine)? = nil,
+    _ group: Int, runsOf machine: (any StateMachine)? = nil,
     parts: (([UInt8]) throws -> Void) throws -> Void
   )
     throws(ReplicationError)
   {
     let folder = folders[group % folders.count]
-    if let machine, machine.runs.count > 1 { try merge(machine.runs.all, of: machine, group) }
     let number = source.rawValue ^ UInt64(folder.identity.node.rawValue) << 1 | 1
     try folder.writeSnapshot(
       SnapshotID(group: UInt32(group), slot: start.slot, number: number),
-      SnapshotHead(logTime: start.logTime, runs: machine?.runs.all ?? []), parts: parts)
+      SnapshotHead(logTime: start.logTime, runs: machine?.namedRuns ?? []), parts: parts)
     folder.superblock.content.groups[group].last = start.slot
     folder.superblock.content.groups[group].commit = start.slot
   }

@@ -12,15 +12,17 @@ package final class ClientLink: CallSink {
   private let hasClosed = Atomic(false)
   private let readiness: Lock<Bool>
   private let outdated: Lock<Bool>
+  private let strayed: Lock<Bool>
   /// The number of groups that the cluster serves.
   package let groupCount: Int
 
   /// Returns when a node has accepted the client.
   ///
   /// - Parameter connectTimeout: For the first connection; by default `timeout`.
+  /// - Parameter prefersFirst: Whether it begins with the first address, and not with a random one.
   package init(
     cluster: String, addresses: [String], tls: TLS?, secret: Secret? = nil, timeout: Duration,
-    connectTimeout: Duration? = nil, logger: Logger
+    connectTimeout: Duration? = nil, prefersFirst: Bool = false, logger: Logger
   ) async throws(ReplicationError) {
     var configuration = ReactorConfiguration()
     configuration.frameTLS = tls
@@ -37,7 +39,8 @@ package final class ClientLink: CallSink {
       dialer = try await thread.executor.withReactor {
         Confined(
           ClientDialer(
-            cluster, addresses, timeout, $0, NameResolver($0), connectTimeout: connectTimeout
+            cluster, addresses, timeout, $0, NameResolver($0), connectTimeout: connectTimeout,
+            prefersFirst: prefersFirst
           ) { greeting.yield($0) })
       }
     } catch {
@@ -45,6 +48,7 @@ package final class ClientLink: CallSink {
     }
     readiness = dialer.value.readiness
     outdated = dialer.value.outdated
+    strayed = dialer.value.strayed
     switch await greetings.first(where: { _ in true }) ?? .failure(.cancelled) {
     case .success(let count): groupCount = count
     case .failure(let error):
@@ -61,6 +65,9 @@ package final class ClientLink: CallSink {
   package var isConnected: Bool { readiness.withLock { $0 } }
   /// Whether the last node that it has reached has another number of groups, as after a restore.
   package var isOutdated: Bool { outdated.withLock { $0 } }
+
+  /// Whether it has had to give up a node.
+  package var hasStrayed: Bool { strayed.withLock { $0 } }
 
   package func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
     let (isWrite, bytes) = (call.kind == .command, [UInt8](copying: bytes))
@@ -143,6 +150,8 @@ final class ClientDialer: Endpoint {
   /// `isReady`, for other threads.
   let readiness = Lock(false)
   let outdated = Lock(false)
+  let strayed = Lock(false)
+  private var prefersFirst: Bool
   private var isClosed = false
   private var current = 0
   /// Since when the node has owed a frame.
@@ -170,7 +179,7 @@ final class ClientDialer: Endpoint {
 
   init(
     _ cluster: String, _ addresses: [String], _ timeout: Duration, _ reactor: Reactor,
-    _ resolver: NameResolver, connectTimeout: Duration? = nil,
+    _ resolver: NameResolver, connectTimeout: Duration? = nil, prefersFirst: Bool = false,
     greeted: @escaping (Result<Int, ReplicationError>) -> Void
   ) {
     self.cluster = (cluster, HostConfiguration.hash(ofCluster: cluster))
@@ -178,6 +187,7 @@ final class ClientDialer: Endpoint {
     self.timeout = timeout
     self.reactor = reactor
     self.resolver = resolver
+    self.prefersFirst = prefersFirst
     greeting = (reactor.now + (connectTimeout ?? timeout), greeted)
     current = Int(reactor.random() % UInt64(addresses.count))
     for address in addresses { _ = resolver.resolve(address) }
@@ -214,9 +224,10 @@ final class ClientDialer: Endpoint {
   }
 
   private func connect() {
-    current = (current + 1) % addresses.count
+    current = prefersFirst ? 0 : (current + 1) % addresses.count
     switch resolver.resolve(addresses[current]) {
     case .success(let address):
+      prefersFirst = false
       connection = reactor.connect(
         to: address, mode: PeerFrames.mode, tls: reactor.frameTLS(naming: address), endpoint: self)
       waitingSince = reactor.now
@@ -227,6 +238,7 @@ final class ClientDialer: Endpoint {
 
   private func disconnect(_ reason: String) {
     lastFailure = "\(addresses[current]): \(reason)"
+    strayed.withLock { $0 = true }
     (isReady, waitingSince) = (false, nil)
     if let old = connection.take() { reactor.close(old, flush: false) }
   }

@@ -23,6 +23,15 @@ package struct KeyRange: Sendable, Codable {
     isDescending ? b.rawSpan.precedes(key: a.rawSpan) : a.rawSpan.precedes(key: b.rawSpan)
   }
 
+  package func contains(_ key: [UInt8]) -> Bool {
+    !key.rawSpan.precedes(key: lower.rawSpan) && key.rawSpan.precedes(key: upper.rawSpan)
+  }
+
+  /// Whether a scan of it begins before that of another range in the same direction.
+  package func begins(before other: KeyRange) -> Bool {
+    isDescending ? reaches(upper, before: other.upper) : reaches(lower, before: other.lower)
+  }
+
   /// Leaves what a scan reaches after a key.
   package mutating func skip(through key: [UInt8]) {
     if isDescending {
@@ -181,5 +190,14 @@ package struct RunRange: RunSearch {
     guard isIntact else { throw run.fail("a block has a wrong checksum") }
     inputs[reading].rows = range.isDescending ? rows : rows.reversed()
     inputs[reading].blocks = range.isDescending ? blocks.dropLast() : blocks.dropFirst()
+  }
+}
+
+extension RunSet {
+  /// False if the filters show that no run has a key in a range.
+  package func mayHaveKeys(in range: KeyRange) -> Bool {
+    guard !all.isEmpty, let group = range.group else { return !all.isEmpty }
+    let hash = RunIndex.hash(of: group)
+    return all.contains { (try? $0.index())?.mayContain(hash: hash) ?? true }
   }
 }

@@ -6,14 +6,14 @@ extension DataFolder {
   func path(of id: SnapshotID) -> String { path + "/" + SnapshotFormat.name(id) }
 
   /// Writes those runs of a group that are only in memory. It blocks.
-  func write(_ runs: [Run], of group: Int) throws(ReplicationError) {
-    for run in runs {
-      guard let image = run.image else { continue }
-      let id = SnapshotID(run: run.info, of: group)
+  func write(_ runs: [NamedRun], of group: Int) throws(ReplicationError) {
+    for named in runs {
+      guard let image = named.run.image else { continue }
+      let id = SnapshotID(named, in: UInt32(group))
       // A cancelled write may still have the file open.
       try? Files.remove(path(of: id) + SnapshotFormat.unfinished)
       try writeSnapshot(id, nil) { try RunImage(image).forEachPart($0) }
-      run.attach(to: path(of: id))
+      named.run.attach(to: path(of: id))
     }
   }
 

@@ -68,6 +68,7 @@ enum SnapshotFormat {
 
 /// Identifies a snapshot; all its frames carry these fields.
 struct SnapshotID: Hashable {
+  /// Of a run, its shard.
   var group: UInt32
   var slot: Slot
   var number: UInt64
@@ -94,14 +95,18 @@ struct SnapshotID: Hashable {
   /// No log reaches such a slot.
   private static let runFlag: Slot = 1 << 63
 
-  init(run: RunInfo, of group: Int) {
+  init(run: RunInfo, of shard: Int) {
     self.init(
-      group: UInt32(group), slot: Self.runFlag | run.last, number: (run.chain ^ run.salt) | 1)
+      group: UInt32(shard), slot: Self.runFlag | run.last, number: (run.chain ^ run.salt) | 1)
+  }
+
+  init(_ named: NamedRun, in group: UInt32) {
+    self.init(run: named.run.info, of: named.shard ?? Int(group))
   }
 
   /// In a pull, it asks for an offer of the run that holds a seal.
-  init(runWithSeal seal: UInt64, of group: Int) {
-    self.init(anyOf: UInt32(group), from: Self.runFlag | seal)
+  init(runWithSeal seal: UInt64, of shard: Int) {
+    self.init(anyOf: UInt32(shard), from: Self.runFlag | seal)
   }
 
   /// `nil` unless it identifies a run.
@@ -129,7 +134,7 @@ struct SnapshotHead {
   /// The digest of all replies.
   var chain: UInt64 = 0
   /// Those of a `RunMachine`, since cluster version 8. Decoded ones have no file yet.
-  var runs: [Run] = []
+  var runs: [NamedRun] = []
 
   func encode() -> [UInt8] {
     var output = Reply()
@@ -139,14 +144,22 @@ struct SnapshotHead {
     output.append(littleEndian: UInt32(schedule.count))
     output.append(contentsOf: schedule)
     sessions.encode(into: &output)
-    for run in runs { run.info.append(to: &output) }
+    var shard: Int?
+    for named in runs {
+      if let next = named.shard, exchange(&shard, with: next) != next {
+        // No run begins with seal 0.
+        output.append(littleEndian: UInt64(0))
+        output.append(littleEndian: UInt32(next))
+      }
+      named.run.info.append(to: &output)
+    }
     return output.bytes
   }
 
   /// Creates a head; by default that of a new group.
   init(
     logTime: UInt64 = 0, schedule: MembershipSchedule? = nil,
-    sessions: SessionTable = SessionTable(), chain: UInt64 = 0, runs: [Run] = []
+    sessions: SessionTable = SessionTable(), chain: UInt64 = 0, runs: [NamedRun] = []
   ) {
     self.runs = runs
     self.logTime = logTime
@@ -162,11 +175,16 @@ struct SnapshotHead {
       let size = input.read(UInt32.self),
       let encoded = input.read(byteCount: Int(size)), let sessions = SessionTable(&input)
     else { return nil }
+    var (shard, lastSeal): (Int?, UInt64) = (nil, 0)
     while !input.isAtEnd {
-      guard let run = RunInfo(from: &input), run.first == (runs.last?.info.last ?? 0) + 1 else {
-        return nil
+      if body.littleEndianInteger(at: input.offset, as: UInt64.self) == 0 {
+        _ = input.read(UInt64.self)
+        guard let next = input.read(UInt32.self), next > shard ?? -1 else { return nil }
+        (shard, lastSeal) = (Int(next), 0)
       }
-      runs.append(Run(run))
+      guard let run = RunInfo(from: &input), run.first == lastSeal + 1 else { return nil }
+      lastSeal = run.last
+      runs.append(NamedRun(shard: shard, run: Run(run)))
     }
     if !encoded.isEmpty {
       guard let schedule = MembershipSchedule(decoding: encoded) else { return nil }
@@ -185,7 +203,7 @@ struct StoredSnapshot {
   /// The offset of each frame, followed by the end of the last one.
   var offsets: [Int]
   /// The runs that it names, whose files this keeps; or the run that it is.
-  var runs: [Run] = []
+  var runs: [NamedRun] = []
 
   var slot: Slot { id.slot }
   var frameCount: Int { offsets.count - 1 }
@@ -233,13 +251,15 @@ struct SnapshotAssembly {
     var head: SnapshotHead
 
     /// Gives the machine the runs that the head names, once they have files.
-    mutating func install(_ runs: [Run]) throws(ReplicationError) {
+    mutating func install(_ runs: [NamedRun]) throws(ReplicationError) {
       head.runs = []
-      if runs.isEmpty { return }
-      guard let machine = machine as? any RunMachine else {
-        throw ReplicationError(.foreignFolder, "the snapshot is of an app's actors")
+      let owners = machine.shardRuns(in: 0)
+      for (shard, own) in Dictionary(grouping: runs, by: { $0.shard ?? 0 }) {
+        guard let owner = owners.first(where: { $0.shard == shard }) else {
+          throw ReplicationError(.foreignFolder, "the snapshot is of an app's actors")
+        }
+        owner.machine.runs = RunSet(own.map(\.run))
       }
-      machine.runs = RunSet(runs)
     }
   }
 

@@ -130,7 +130,7 @@ final class SnapshotProvider: FileCompletion {
   }
 
   private func warn(_ snapshot: StoredSnapshot, _ peer: NodeID, _ error: ReplicationError) {
-    if snapshot.id.lastSeal != nil { snapshot.runs.first?.fail(error) }
+    if snapshot.id.lastSeal != nil { snapshot.runs.first?.run.fail(error) }
     host.logger.warning(
       "cannot send a snapshot to a peer",
       metadata: ["group": "\(snapshot.id.group)", "peer": "\(peer)", "error": "\(error)"])

@@ -19,8 +19,8 @@ protocol SnapshotReceiverHost: AnyObject {
 protocol RunSource: AnyObject {
   /// Fetches those that the data folder lacks.
   func obtain(
-    _ runs: [RunInfo], of group: Int, from peer: NodeID,
-    _ done: @escaping (Result<[Run], ReplicationError>) -> Void)
+    _ runs: [NamedRun], of group: Int, from peer: NodeID,
+    _ done: @escaping (Result<[NamedRun], ReplicationError>) -> Void)
   func cancelObtaining(of group: Int)
   func isStalled(_ group: Int) -> Bool
 }
@@ -50,7 +50,7 @@ final class SnapshotReceiver: FrameFileOwner {
   private var isCancelled = false
   /// Set once the snapshot itself has arrived.
   private weak var runSource: (any RunSource)?
-  private var runs: [Run] = []
+  private var runs: [NamedRun] = []
   private var assembly: SnapshotAssembly?
   /// The index of the next frame to write.
   private var next = 0
@@ -194,7 +194,7 @@ final class SnapshotReceiver: FrameFileOwner {
     guard let wanted = state?.head.runs, !wanted.isEmpty else { return file.finish() }
     guard let runSource = host.runSource else { return fail("it is of an app's actors") }
     self.runSource = runSource
-    runSource.obtain(wanted.map(\.info), of: Int(id.group), from: source) { [self] result in
+    runSource.obtain(wanted, of: Int(id.group), from: source) { [self] result in
       self.runSource = nil
       do throws(ReplicationError) {
         runs = try result.get()

@@ -141,9 +141,9 @@ struct SnapshotRecovery {
       if case .complete(var state) = progress {
         let stored = StoredSnapshot(
           id: SnapshotID(header), path: path, offsets: offsets, runs: state.head.runs)
-        for run in stored.runs {
-          let file = folder.path(of: SnapshotID(run: run.info, of: Int(group)))
-          run.attach(to: file, index: Run.readIndex(of: run.info, at: file))
+        for named in stored.runs {
+          let file = folder.path(of: SnapshotID(named, in: group))
+          named.run.attach(to: file, index: Run.readIndex(of: named.run.info, at: file))
         }
         try state.install(stored.runs)
         return (LoadedSnapshot(state: state, stored: stored), parity)

@@ -14,7 +14,7 @@ protocol SnapshotWriterOwner: AnyObject {
 final class SnapshotWriter: FrameFileOwner {
   let id: SnapshotID
   /// Those that the snapshot names. It waits until they are durable.
-  let runs: [Run]
+  let runs: [NamedRun]
   private var frames: SnapshotFrames
   private unowned let owner: any SnapshotWriterOwner
   private let cluster: UInt64
@@ -62,7 +62,7 @@ final class SnapshotWriter: FrameFileOwner {
     file.discard()
   }
 
-  var awaitsRuns: Bool { runs.contains { $0.path == nil } }
+  var awaitsRuns: Bool { runs.contains { $0.run.path == nil } }
 
   /// Continues if what it has waited for is there.
   func resume() { if isStarved { drained(file) } }

@@ -175,6 +175,13 @@ package final class Effects {
 
   package var nextKeyExpiry: UInt64? { keys.nextDeadline }
 
+  /// The log times of the next timer, and of that or the next key's expiry; `UInt64.max` for none.
+  package var deadlines: (timer: UInt64, any: UInt64) {
+    if order == 0 { return (.max, .max) }
+    let timer = nextDeadline ?? .max
+    return (timer, min(timer, nextKeyExpiry ?? .max))
+  }
+
   /// Frees memory only: lookups ignore expired keys, so no log entry is made for this.
   func expireKeys(at time: UInt64) {
     for _ in 0..<Self.duePerEntryMax where keys.pop(dueAt: time) == nil { return }
@@ -236,6 +243,16 @@ package final class Effects {
     return Stored(
       events: events, handlers: handlers, timers: timers.entries, keys: keys.entries, order: order,
       digest: digest)
+  }
+
+  /// Restores a new instance from a copy.
+  func restore(_ stored: Stored) {
+    (order, digest) = (stored.order, stored.digest)
+    events = stored.events
+    handlers = stored.handlers
+    timers = DeadlineTable(stored.timers)
+    keys = DeadlineTable(stored.keys)
+    handlersChanged()
   }
 
   /// Restores a new instance.

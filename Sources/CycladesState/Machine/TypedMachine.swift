@@ -315,6 +315,33 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     try change(&state)
   }
 
+  // MARK: Copies
+
+  /// All that a machine replicates, for another machine on any thread.
+  package struct Copy: Sendable {
+    package var state: State
+    fileprivate let effects: Effects.Stored?
+    fileprivate let history: StateHistory
+    fileprivate let pending: PendingDigest<State>?
+    fileprivate let appVersion, encodedByteCount: Int
+  }
+
+  package var copy: Copy {
+    Copy(
+      state: state, effects: effects.stored, history: history, pending: pending,
+      appVersion: appVersion, encodedByteCount: encodedByteCount)
+  }
+
+  /// Has a new machine continue from a copy.
+  package func restore(_ copy: Copy) {
+    state = copy.state
+    if let stored = copy.effects { effects.restore(stored) }
+    history = copy.history
+    pending = copy.pending
+    appVersion = copy.appVersion
+    encodedByteCount = copy.encodedByteCount
+  }
+
   // MARK: Snapshots
 
   package func snapshot() -> any SnapshotSource {

@@ -51,12 +51,21 @@ extension AppStatus {
     }
   }
 
+  /// A line for each group. If each has one shard, that names it.
   private var shardTable: [String] {
-    table(["SHARD", "LEADER", "MEMBERS", "COMMIT", "LAG"], numeric: [0, 3, 4], shards) {
-      [
-        "\($0.id)", $0.leader?.description ?? "none", memberList($0.members, learners: $0.learners),
-        "\($0.commit)", "\($0.lag)",
+    let groups = Dictionary(grouping: shards) { $0.group ?? $0.id }.sorted { $0.key < $1.key }
+    let isShared = groups.count < shards.count
+    let headings = [isShared ? "GROUP" : "SHARD", "LEADER", "MEMBERS", "COMMIT", "LAG"]
+    return table(headings + (isShared ? ["SHARDS"] : []), numeric: [0, 3, 4], groups) { id, own in
+      let cells = [
+        "\(id)", own[0].leader?.description ?? "none",
+        memberList(own[0].members, learners: own[0].learners),
+        "\(own[0].commit)", "\(own[0].lag)",
       ]
+      // They are evenly spaced.
+      let ids = own.map { "\($0.id)" }
+      let list = ids.count > 4 ? ids.prefix(2) + ["...", ids.last!] : ids
+      return cells + (isShared ? [list.joined(separator: ",")] : [])
     }
   }
 }

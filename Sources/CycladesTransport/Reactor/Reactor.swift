@@ -498,6 +498,12 @@ public final class Reactor {
     schedule(after: delay, body, orDropped: nil)
   }
 
+  /// The time until the next multiple of `interval`. Periodic timers that use it share their wake-ups.
+  package func delay(untilMultipleOf interval: Duration) -> Duration {
+    let step = max(1, interval.nanosecondsClamped)
+    return .nanoseconds(step - core.now % step)
+  }
+
   /// Calls `dropped` instead of `body` when the reactor ends before the timer does.
   func schedule(
     after delay: Duration, _ body: @escaping () -> Void, orDropped dropped: (() -> Void)?

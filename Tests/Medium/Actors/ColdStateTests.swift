@@ -198,15 +198,24 @@ extension ActorCluster {
     await restored.stop()
   }
 
-  @Test("the scrubber repairs runs that no call reads", arguments: [true, false])
-  func scrubbing(isDue: Bool) throws {
+  @Test("the scrubber repairs runs that no call reads")
+  func scrubbing() throws {
+    // Some seeds damage the runs of one node until the faults end.
+    let seed = try #require(
+      try stride(from: UInt64(1), to: 100, by: 8).first {
+        try !canReadAllRuns(seed: $0, isDue: false)
+      })
+    #expect(try canReadAllRuns(seed: seed, isDue: true))
+  }
+
+  private func canReadAllRuns(seed: UInt64, isDue: Bool) throws -> Bool {
+    let result = Lock(false)
     var (knobs, options) = (Knobs(), ActorOptions())
     if isDue { knobs.runScrubSeconds = 4 }
     options.shards = 2
     options.sealBytes = 1000
     try Knobs.$current.withValue(knobs) {
-      // This seed damages the runs of one node until the faults end.
-      try ActorSimulation.run([Folder.self], seed: 1, options: options) { simulation in
+      try ActorSimulation.run([Folder.self], seed: seed, options: options) { simulation in
         for key in 0..<20 {
           try? await simulation.cluster.actor(Folder.self, "\(key)").write(500)
           await simulation.sleep(for: .milliseconds(30))
@@ -214,9 +223,10 @@ extension ActorCluster {
         await simulation.sleep(for: .seconds(6))
         await simulation.endFaults()
         await simulation.sleep(for: .seconds(10))
-        #expect(simulation.canReadAllRuns == isDue)
+        result.withLock { [canRead = simulation.canReadAllRuns] in $0 = canRead }
       }
     }
+    return result.withLock { $0 }
   }
 
   @Test("a row that differs changes the replies that replicas compare", arguments: [true, false])

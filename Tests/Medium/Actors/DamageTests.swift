@@ -48,6 +48,40 @@ distributed actor Journal: DurableActor {
 
   private func spoilLargestRun(ofNode node: Int) throws { try spoil(runs(ofNode: node).last!) }
 
+  @Test("a lost run keeps only its own shard from a new node")
+  func aLostRunHoldsUpOnlyItsShard() async throws {
+    nodes.options.shards = 4
+    var cluster = try await nodes.start(1, founders: 1, [Journal.self])
+    for key in 0..<400 {
+      try await cluster.actor(Journal.self, "\(key)").add(line(key), keeping: 9)
+    }
+    try await waitUntil { try await cluster.storage().bufferBytes < 40_000 }
+    await cluster.stop()
+    await (try nodes.start(1, founders: 1, [Journal.self])).stop()
+    for run in try runs(ofNode: 1) where run.lastPathComponent.hasPrefix("run-2-") {
+      try FileManager.default.removeItem(at: run)
+    }
+
+    cluster = try await nodes.start(1, founders: 1, [Journal.self])
+    var configuration = nodes.configuration(2, founders: 1)
+    configuration.reactors = 1
+    // It waits for all shards.
+    let join = Task { [configuration, options = nodes.options] in
+      try await ActorCluster.start(configuration, actors: [Journal.self], options: options)
+    }
+    var members: [[UInt32]] = []
+    try await waitUntil {
+      members = try await cluster.status().shards.map {
+        Set($0.members).subtracting($0.learners).sorted()
+      }
+      return members.count { $0 == [1, 2] } >= 3
+    }
+    #expect(members == [[1, 2], [1, 2], [1], [1, 2]])
+    join.cancel()
+    await (try? join.value)?.stop()
+    await cluster.stop()
+  }
+
   @Test func damageThatNoReplicaRepairsCanBeGivenUp() async throws {
     let count = 400
     var cluster = try await nodes.start(1, founders: 1, [Journal.self])

@@ -3,6 +3,8 @@ import Foundation
 
 /// Plants the bugs of actors, or those named as arguments. It is a program of its own so that it can be
 /// optimised: a seed takes a second here, and ten in a test.
+///
+/// With `FIRST LAST`, it plants none, and runs each of these seeds in one of the scenarios.
 @main enum BugSearch {
   /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 prints
   /// the seed to put here.
@@ -24,7 +26,7 @@ import Foundation
     case .lateClaim: try DrainSimulation.simulate(seed: seed)
     case .lostWakeUp: try WatchSimulation.simulate(seed: seed)
     case .staleIndexRow: try IndexSimulation.simulate(seed: seed)
-    case .cutByLogTime: try ArchiveSimulation.simulate(seed: seed)
+    case .cutByLogTime, .cutAcrossFork: try ArchiveSimulation.simulate(seed: seed)
     case .keyHasOneName, .restartIsRefused: try RolloutSimulation.simulate(seed: seed)
     case .lostTombstone, .runDeletedEarly, .deltaAppliedTwice, .damageIsAbsence:
       try StorageSimulation.simulate(seed: seed)
@@ -54,8 +56,31 @@ import Foundation
     return false
   }
 
+  private static func passes(seed: UInt64) -> Bool {
+    // Their number is odd, so that each gets all kinds of faults, which go by the seed's lowest bits.
+    let scenarios: [(UInt64) throws -> Void] = [
+      { try simulateBank(seed: $0) }, { try RolloutSimulation.simulate(seed: $0) },
+      { try ArchiveSimulation.simulate(seed: $0) }, { try DrainSimulation.simulate(seed: $0) },
+      { try StorageSimulation.simulate(seed: $0) }, { try WatchSimulation.simulate(seed: $0) },
+      { try IndexSimulation.simulate(seed: $0) },
+      { try MemberSimulation.simulateHandovers(seed: $0) },
+      { try MemberSimulation.simulateReplacement(seed: $0) },
+    ]
+    do { try scenarios[Int(seed) % scenarios.count](seed) } catch {
+      print("seed \(seed) FAILED in scenario \(Int(seed) % scenarios.count): \(error)")
+      return false
+    }
+    return true
+  }
+
   static func main() {
     let names = ProcessInfo.processInfo.arguments.dropFirst()
+    let seeds = names.compactMap { UInt64($0) }
+    if seeds.count == 2 {
+      let failedCount = (seeds[0]...seeds[1]).count { !passes(seed: $0) }
+      print("seeds \(seeds[0]) to \(seeds[1]): \(failedCount) failed")
+      exit(failedCount == 0 ? EXIT_SUCCESS : EXIT_FAILURE)
+    }
     let bugs = PlantedBug.ofActors.filter {
       $0 != .concurrentKeyRunsTwice && $0 != .keyIgnoresArguments
         && (names.isEmpty || names.contains($0.rawValue))

@@ -272,6 +272,12 @@ package enum PlantedBug: String, CaseIterable, Sendable {
   case bulkIsSilence
   /// A damaged run keeps the later ones of its shard from being merged.
   case damageBlocksMerges
+  /// A group goes on serving the shards that it has given to a new one.
+  case shardHasTwoOwners
+  /// A commit that follows its shard's fork in the parent's log counts as done.
+  case forkLosesCommit
+  /// A backup or an archive reads a shard from the group that it has left.
+  case cutAcrossFork
 
   // MARK: Found by tests of their own
 
@@ -288,7 +294,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
   package static let ofTransactions = range(.trialDropsLocks, .missesLentKey)
   package static let ofMemberChanges = range(.addReturnsEarly, .removalReturnsEarly)
   package static let ofSharded = range(.forgetsNodeEarly, .readJoinsBatch)
-  package static let ofActors = range(.staleCommit, .damageBlocksMerges)
+  package static let ofActors = range(.staleCommit, .cutAcrossFork)
 
   private static func range(_ first: Self, _ last: Self) -> [Self] {
     Array(allCases[allCases.firstIndex(of: first)!...allCases.firstIndex(of: last)!])

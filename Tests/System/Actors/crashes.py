@@ -11,17 +11,20 @@ from processes import lines, tell
 
 
 class Cluster:
-    def __init__(self, processes, program, environment):
+    """On three nodes, one leads all shards. On six, with a group for each shard, the leaders are spread."""
+
+    def __init__(self, processes, program, environment, size=3):
         self.processes, self.program = processes, program
-        self.environment = environment
-        self.ports = ",".join(str(free_port()) for _ in range(3))
+        self.environment, self.size = environment, size
+        self.ports = ",".join(str(free_port()) for _ in range(size))
         self.nodes, self.obituaries = {}, []
-        for node in (1, 2, 3):
+        for node in range(1, size + 1):
             self.start(node)
 
     def start(self, node):
         folder = self.processes.folder / str(node)
-        self.nodes[node] = self.processes.start(self.program, "faulty", node, folder, self.ports, env=self.environment)
+        environment = self.environment | {"REACTORS": "4" if node == 6 else "1"}
+        self.nodes[node] = self.processes.start(self.program, "faulty", node, folder, self.ports, env=environment)
 
     def restart_the_dead(self):
         for node, process in self.nodes.items():
@@ -40,11 +43,12 @@ class Cluster:
         return " ".join(answers[0][1:]) if answers else None
 
     def key_at(self, node):
-        """An actor that this node runs, if its leadership stays."""
+        """An actor that this node runs, if its leadership stays; or any, if one node runs all."""
 
         def attempt():
             key = os.urandom(4).hex()
-            return self.ask(f"where {key}") == str(node) and key
+            owner = self.ask(f"where {key}") or ""
+            return (owner.isdigit() if self.size == 3 else owner == str(node)) and key
 
         return wait_for(attempt, f"an actor at node {node}")
 
@@ -120,8 +124,9 @@ if __name__ == "__main__":
     with Processes(stdin=subprocess.PIPE) as processes:
         index(Cluster(processes, options.program, dict(environment)))
         print("contained: index", flush=True)
-    with Processes(stdin=subprocess.PIPE) as processes:
-        cluster = Cluster(processes, options.program, environment)
-        for check, *arguments in CASES:
-            check(cluster, *arguments)
-            print("contained:", check.__name__, *arguments, flush=True)
+    for size in (3, 6):
+        with Processes(stdin=subprocess.PIPE) as processes:
+            cluster = Cluster(processes, options.program, environment, size)
+            for check, *arguments in CASES:
+                check(cluster, *arguments)
+                print(f"contained on {size} nodes:", check.__name__, *arguments, flush=True)

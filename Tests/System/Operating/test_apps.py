@@ -77,7 +77,9 @@ class AppTest(test_page.BrowserTest):
         self.assertEqual([box["key"] for box in json.loads(line)["actors"]["oldestMailboxes"]], [ESCAPES, MARKUP])
 
         three.kill()
-        wait_for(lambda: self.column("app-nodes", 2)[2] == "down" and set(self.column("app-shards", 2)) == {"1", "2"})
+        wait_for(lambda: self.column("app-nodes", 2)[2] == "down" and self.column("app-shards", 2) in (["1"], ["2"]))
+        self.assertEqual(self.column("app-shards", 7), ["0 1 2 3 4 5 6 7"])
+        self.assertRegex(self.status(one), r"\nGROUP .* SHARDS\n +0 .* 0,1,\.\.\.,7\n")
         self.assertIn("Node 3 is down", " ".join(self.texts("#problems li")))
         self.assertEqual(self.column("oldest", 2), [ESCAPES, MARKUP])
         self.assertEqual([entry for entry in self.browser.get_log("browser") if entry["source"] != "network"], [])

@@ -151,6 +151,8 @@ distributed actor Careless: DurableActor {
   @Test("a node of another release says which type, method or argument it does not know")
   func mixedReleases() async throws {
     let nodes = try LoopbackNodes()
+    // So that each node leads some shards.
+    nodes.options.replicationFactor = 1
     let old = try await nodes.start(1, founders: 2, [Profile.self])
     let new = try await nodes.start(2, founders: 2, [Careless.self, Cart.self])
     var codes: Set<ActorError.Code> = []

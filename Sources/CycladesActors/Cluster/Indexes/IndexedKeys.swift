@@ -2,7 +2,6 @@ import CycladesPaxos
 import CycladesReplication
 import CycladesState
 import FoundationEssentials
-import HeapModule
 
 /// The keys of the actors that an ``ActorIndex`` has in a range, in the order of their values, and for
 /// equal values in that of their keys.
@@ -98,7 +97,8 @@ public struct IndexedKeys<Value: IndexValue>: AsyncSequence, Sendable {
   }
 
   private func merge(_ range: KeyRange, countEstimate: Int) -> IndexMerge {
-    let countMax = Swift.min(countEstimate, 1 << 20) * 2 / cluster.options.shards + 4
+    let countMax =
+      Swift.min(countEstimate, IndexRequest.mergedCountMax / 2) * 2 / cluster.options.shards + 4
     let request = IndexRequest(
       type: ExactString(type), index: index, range: range, countMax: countMax)
     return IndexMerge(request, name: name, in: cluster)
@@ -146,112 +146,6 @@ public struct IndexedKeys<Value: IndexValue>: AsyncSequence, Sendable {
 private func appendRowPrefix(of index: IndexID, to output: inout Reply) {
   output.append(contentsOf: RowKey.indexed)
   output.append(littleEndian: index.rawValue)
-}
-
-/// Merges the pages of all shards. A row is passed on only when every shard has shown what follows it.
-private struct IndexMerge: Sendable {
-  private struct Head: Comparable {
-    let row: [UInt8]
-    let shard: Int
-
-    static func < (a: Self, b: Self) -> Bool { a.row.rawSpan.precedes(key: b.row.rawSpan) }
-  }
-
-  private let cluster: ActorCluster
-  private let name: String
-  private let isDescending: Bool
-  /// By shard: the rows after its head, and the request for more.
-  private var rows: [ArraySlice<[UInt8]>]
-  private var requests: [IndexRequest?]
-  private var heads = Heap<Head>()
-  /// The shards without a head.
-  private var starved: [Int]
-
-  /// A small index is filled within this time, so that a query right after a start does not fail.
-  private static let fillWaitMax = Duration.seconds(5)
-
-  init(_ request: IndexRequest, name: String, in cluster: ActorCluster) {
-    let shards = 0..<cluster.options.shards
-    self.cluster = cluster
-    self.name = name
-    isDescending = request.range.isDescending
-    rows = shards.map { _ in [] }
-    requests = shards.map { _ in request }
-    starved = Array(shards)
-  }
-
-  mutating func beginIfComplete() async throws -> Bool {
-    do { try await fetchDuePages(waitsForFill: false) } catch let error as ActorError
-      where error.code == .indexIncomplete
-    {
-      return false
-    }
-    return true
-  }
-
-  mutating func fetchDuePages(waitsForFill: Bool = true) async throws {
-    while case let due = starved.filter({ rows[$0].isEmpty && requests[$0] != nil }), !due.isEmpty {
-      for (shard, page) in try await fetch(due, waitMax: waitsForFill ? Self.fillWaitMax : .zero) {
-        rows[shard] = page.rows[...]
-        guard let rest = page.rest else {
-          requests[shard] = nil
-          continue
-        }
-        requests[shard]!.range = rest
-        requests[shard]!.countMax = min(2 * requests[shard]!.countMax, IndexRequest.countMax)
-      }
-    }
-  }
-
-  mutating func next() async throws -> [UInt8]? {
-    try await fetchDuePages()
-    while let shard = starved.popLast() {
-      if let row = rows[shard].popFirst() { heads.insert(Head(row: row, shard: shard)) }
-    }
-    guard let head = isDescending ? heads.popMax() : heads.popMin() else { return nil }
-    starved.append(head.shard)
-    return head.row
-  }
-
-  private func fetch(_ shards: [Int], waitMax: Duration) async throws -> [(Int, IndexRequest.Page)]
-  {
-    try await withThrowingTaskGroup { [cluster, name] group in
-      for shard in shards {
-        let request = requests[shard]!
-        group.addTask {
-          (shard, try await Self.fetch(request, name: name, from: shard, waitMax: waitMax, cluster))
-        }
-      }
-      return try await group.reduce(into: []) { $0.append($1) }
-    }
-  }
-
-  private static func fetch(
-    _ request: IndexRequest, name: String, from shard: Int, waitMax: Duration,
-    _ cluster: ActorCluster
-  ) async throws -> IndexRequest.Page {
-    let call = Request(actor: .shard(shard), invocation: try request.invocation())
-    var waited = Duration.zero
-    while true {
-      do {
-        return try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true)
-      } catch let error as ActorError {
-        guard error.code == .indexIncomplete, waited < min(waitMax, cluster.options.callTimeout)
-        else {
-          var reason = error.message
-          if error.code == .timeout, cluster.client?.link.isOutdated != true {
-            reason = "no leader has answered within `callTimeout`"
-          }
-          throw ActorError(
-            error.code, call.actor, .notDone,
-            "the index \"\(name)\" of \(request.type!.text) was not read: \(reason)")
-        }
-        let pause = .milliseconds(10) + waited / 4
-        await cluster.tasks.sleep(pause)
-        waited += pause
-      }
-    }
-  }
 }
 
 extension ActorCluster {

@@ -49,6 +49,7 @@ final class ReleaseCheck: Sendable {
   /// A whole cluster may start one node at a time, so the first cannot wait for a quorum.
   private static let startWaitMax = Duration.seconds(2)
   private static let interval = Duration.milliseconds(200)
+  private static let settledInterval = Duration.seconds(1)
   /// A scan pauses for this multiple of the time that a page has taken.
   private static let pauseFactor = 3
   private static let repeatDelayMin = Duration.seconds(1)
@@ -62,16 +63,15 @@ final class ReleaseCheck: Sendable {
   private var options: ActorOptions { reader.options }
 
   private func scan(of shard: UInt32) -> ReplicaScan {
-    ReplicaScan(shard: shard, runtime: runtimes[Int(shard) % runtimes.count], reader: reader)
+    ReplicaScan(shard: shard, runtime: runtimes.owner(of: Int(shard)), reader: reader)
   }
 
   /// `nil` once a reactor has ended, because the replicas of the others must not count as all.
   private func replicas() async -> [Replica]? {
     var all: [Replica] = []
-    for (index, runtime) in runtimes.enumerated() {
-      let shards = stride(from: index, to: options.shards, by: runtimes.count).map(UInt32.init)
-      let own = await runtime.call { runtime in
-        shards.compactMap { shard in
+    for runtime in runtimes {
+      let own = await runtime.call { [options] runtime in
+        (0..<UInt32(options.shards)).compactMap { shard in
           runtime.access.machine(of: shard).map {
             Replica(shard: shard, machine: ObjectIdentifier($0), appVersion: $0.appVersion)
           }
@@ -152,25 +152,33 @@ final class ReleaseCheck: Sendable {
 
   /// Scans until the task is cancelled.
   func run() async {
+    var isSettled = false
     repeat {
       var start = ContinuousClock.now
-      await scanDueReplicas {
+      isSettled = await scanDueReplicas {
         try? await Task.sleep(for: (.now - start) * Self.pauseFactor)
         start = .now
       }
-    } while (try? await Task.sleep(for: Self.interval)) != nil
+    } while (try? await Task.sleep(for: isSettled ? Self.settledInterval : Self.interval)) != nil
   }
 
   /// Scans the replicas that need it, and then decides whether the app version may rise.
+  ///
+  /// - Returns: Whether all are clean and at the version of this release.
+  @discardableResult
   nonisolated(nonsending) func scanDueReplicas(pause: nonisolated(nonsending) () async -> Void)
-    async
+    async -> Bool
   {
     let replicas = await replicas()
+    // A shard on its way to a new group is in no replica, and would count as checked.
+    for runtime in runtimes where await runtime.call({ $0.access.isForking }) != false {
+      return false
+    }
     guard
       let (declared, now) = await runtimes[0].call({
         ($0.access.lowestDeclaredVersion, $0.reactor.now)
       }), let replicas
-    else { return }
+    else { return false }
     let held = Set(replicas.map(\.shard))
     checkedEarlier.withLock { $0.formIntersection(held) }
     updateRecord(replicas)
@@ -191,7 +199,7 @@ final class ReleaseCheck: Sendable {
       barriers.withLock { $0[replica.shard] = nil }
       await scan(replica, declaredVersion: barrier.declaredVersion, pause: pause)
     }
-    if Task.isCancelled { return }
+    if Task.isCancelled { return false }
     updateRecord(replicas)
     let behind = replicas.filter { $0.appVersion < options.appVersion }
     let mayRise = results.withLock { results in
@@ -203,6 +211,7 @@ final class ReleaseCheck: Sendable {
     }
     let isHeld = options.checksRelease && !behind.isEmpty && !mayRise
     runtimes[0].post { $0.access.holdAppVersion(isHeld) }
+    return !replicas.isEmpty && behind.isEmpty && mayRise && barriers.withLock { $0.isEmpty }
   }
 
   private func updateRecord(_ replicas: [Replica]) {

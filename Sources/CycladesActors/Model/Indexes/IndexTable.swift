@@ -48,6 +48,8 @@ struct IndexTable: Codable, Sendable {
     return RunRange(range, in: runs, newer: newer.rows, hasMore: newer.hasMore, countMax: countMax)
   }
 
+  fileprivate func hasBufferedRows(in range: KeyRange) -> Bool { rows.hasRows(in: range) }
+
   func addBufferedRows(to buffer: inout RowBuffer) {
     rows.forEach { buffer.add($0, $1 ? .tombstone : .value, RawSpan()) }
     addBufferedEntries(to: &buffer)
@@ -89,6 +91,11 @@ struct EntryCursor {
 }
 
 extension ActorShard {
+  /// Most shards have no row of one value, and this tells so without a search.
+  func mayHaveIndexRows(in range: KeyRange) -> Bool {
+    runs.mayHaveKeys(in: range) || indexes?.hasBufferedRows(in: range) == true
+  }
+
   /// `nil` without indexes.
   func entryCursor() throws -> EntryCursor? {
     guard let indexes else { return nil }

@@ -12,18 +12,24 @@ final class GroupClient {
 
   let host: ReplicaHost
   let settings: ShardSettings
+  let layout: KnownLayout
   /// `nil` on a node with one reactor.
   let siblings: SiblingLink?
   private let pending = Guarded(CompletionSlots())
   /// Kept for its capacity. A completion that keeps its reply makes the next one a copy.
   private var reply = Reply()
+  /// Holds a request to a shard while it is submitted; kept for its capacity.
+  private var prefixed = Reply()
   private let mapCoder = CommandCoder<ShardMap>()
 
   /// The `b` of this client's contexts, which tells them from those of `PendingCalls`.
   static let tag = UInt64.max
   private static let reusedBytesMax = 1024
 
-  init(_ host: ReplicaHost, _ settings: ShardSettings, siblings: SiblingLink?) {
+  init(
+    _ host: ReplicaHost, _ settings: ShardSettings, _ layout: KnownLayout, siblings: SiblingLink?
+  ) {
+    self.layout = layout
     self.siblings = siblings
     self.host = host
     self.settings = settings
@@ -38,6 +44,15 @@ final class GroupClient {
     if let context = register(completion) { host.write(group, context, command.rawSpan) }
   }
 
+  /// Writes to the group that holds a shard.
+  func write(_ command: [UInt8], toShard shard: UInt32, _ completion: @escaping Completion) {
+    guard settings.sharesGroups else { return write(command, to: shard, completion) }
+    ShardPrefix.append(shard, to: &prefixed)
+    prefixed.append(contentsOf: command)
+    write(prefixed.bytes, to: layout.group(of: shard), completion)
+    prefixed.removeAll()
+  }
+
   /// Asks the group's leader.
   func ask(
     _ kind: GroupQuery, _ body: [UInt8] = [], of group: UInt32, _ completion: @escaping Completion
@@ -50,9 +65,15 @@ final class GroupClient {
     host.read(group, context, query.rawSpan)
   }
 
-  /// Waits until this node's replica may answer a linearizable read. `completion` may read its machine.
-  func confirmLocalRead(of group: UInt32, _ completion: @escaping Completion) {
-    if let context = register(completion) { host.readHere(group, context, RawSpan()) }
+  /// Waits until this node's replica of a shard may answer a linearizable read. `completion` may read its machine.
+  func confirmLocalRead(of shard: UInt32, _ completion: @escaping Completion) {
+    guard let context = register(completion) else { return }
+    if settings.sharesGroups { ShardPrefix.append(shard, to: &prefixed) }
+    do {
+      let query = prefixed.bytes
+      host.readHere(layout.group(of: shard), context, query.rawSpan)
+    }
+    prefixed.removeAll()
   }
 
   private func register(_ completion: @escaping Completion) -> RequestContext? {
@@ -67,6 +88,9 @@ final class GroupClient {
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     let completion = pending.value.remove(Int(context.a))
     switch outcome {
+    case .done where ShardPrefix.isRefusal(reply):
+      completion(
+        .failure(ReplicationError(.notDone, "not executed: the shard is in another group now")))
     case .done where reply.isEmpty || reply.byteCount > Self.reusedBytesMax:
       completion(.success([UInt8](copying: reply)))
     case .done:

@@ -24,8 +24,13 @@ final class MapTracker {
   private var isUpdating = false
   private var broadcast: (epoch: UInt64, at: Instant)?
   private var originDelay = OriginDelay()
+  private var isRequesting = false
+  /// Whether the state is that of actors, whose leaders gather.
+  var gathersLeaders = false
 
   private static let broadcastInterval = Duration.seconds(1)
+  /// Leaders gather again when no node has been busy for this long.
+  private static let spreadMilliseconds: UInt64 = 60_000
 
   init(
     _ client: GroupClient, address: String, _ registration: Registration, evictionGrace: Duration?,
@@ -58,11 +63,22 @@ final class MapTracker {
 
   func adopt(_ new: ShardMap) {
     guard new.epoch > map.epoch else { return }
-    if new.nodes != map.nodes { plan = client.settings.plan(for: new) }
+    plan = client.settings.plan(for: new)
     map = new
+    client.layout.note(groupCount: groupCount)
     updateEvictions()
     client.siblings?.publish(map)
   }
+
+  /// The groups that the map knows to exist, and their number once the forks that are due have happened.
+  var groupCount: Int { client.settings.layout(in: map).groupCount }
+  var groupTarget: Int { client.settings.groupTarget(in: map) }
+
+  /// It may be ahead of the map.
+  var knownLayout: ShardLayout { client.layout.current }
+
+  /// Those of the shards, and that of the map.
+  var groups: [UInt32] { Array(0..<UInt32(groupCount)) + [client.settings.mapGroup] }
 
   /// The nodes that should hold a group: the planned ones, with stand-ins for those that are dead.
   func voters(of group: UInt32) -> [NodeID] {
@@ -70,6 +86,8 @@ final class MapTracker {
   }
 
   func voters(of group: UInt32, current: [Member]) -> [NodeID] {
+    // The group is newer than this copy of the map.
+    if plan.members[Int(group)].isEmpty { return current.filter(\.kind.votes).map(\.id) }
     let planned = evictions.voters(of: group, planned: plan.members[Int(group)])
     return standIns.voters(of: group, planned: planned, current: current, self)
   }
@@ -99,11 +117,61 @@ final class MapTracker {
     } else if host.configuration.share.has(client.settings.mapGroup),
       let command = changeAfterRecovery() ?? registration.command(
         for: host.configuration.node, at: address, in: map)
-        ?? announcement ?? proposedOrigin()
+        ?? announcement ?? proposedOrigin() ?? gathering
     {
       isUpdating = true
       client.change(command) { [self] _ in refresh { [self] _ in isUpdating = false } }
     }
+  }
+
+  // MARK: Groups and leaders
+
+  /// Changes the map if it does not grant a request yet. One that is dropped has to be made again.
+  func request(_ request: LayoutRequest) {
+    if let command = command(for: request) { submit(command) }
+  }
+
+  func submit(_ command: ShardMap.Command) {
+    guard host.allRunCurrentRelease, !exchange(&isRequesting, with: true) else { return }
+    client.change(command) { [self] _ in refresh { [self] _ in isRequesting = false } }
+  }
+
+  private func command(for request: LayoutRequest) -> ShardMap.Command? {
+    let nodes = map.nodes.filter { !$0.isLeaving }
+    let mayGather = client.settings.mayGatherLeaders(among: nodes) && nodes.count > 1
+    let spread = ShardMap.Command.spreadLeaders(milliseconds: Self.spreadMilliseconds)
+    switch (request, map.leaders) {
+    case (.groups(let count), _):
+      return min(count, client.settings.shards) > groupTarget ? .wantGroups(count) : nil
+    case (.spreadLeaders, .spread(let end)), (.keepLeadersSpread, .spread(let end)):
+      if mayGather, end < host.time + Self.spreadMilliseconds / 2 { return spread }
+      guard case .spreadLeaders = request else { return nil }
+    case (.spreadLeaders, _): if mayGather { return spread }
+    case (.keepLeadersSpread, _), (.gatherLeaders, .spread): return nil
+    case (.gatherLeaders(let hub), let leaders):
+      // A low weight says that a node should do little.
+      let weightMin = nodes.reduce(0) { max($0, $1.weight / 2) }
+      guard mayGather, leaders != .gathered(on: hub.rawValue),
+        nodes.contains(where: { $0.id == hub.rawValue && $0.weight >= weightMin })
+      else { return nil }
+      return .gatherLeaders(on: hub.rawValue)
+    }
+    // With fewer, some nodes would lead twice as much as others.
+    return nodes.count > 1 ? command(for: .groups(atLeast: evenGroupCount)) : nil
+  }
+
+  /// So many groups spread evenly over the nodes.
+  var evenGroupCount: Int { ShardLayout.powerOfTwo(atLeast: 2 * map.nodes.count { !$0.isLeaving }) }
+
+  /// On the map's leader: the command that gathers the leaders, if nothing keeps them spread.
+  private var gathering: ShardMap.Command? {
+    switch map.leaders {
+    case nil: guard gathersLeaders, !client.settings.sharesGroups else { return nil }
+    case .spread(let end): guard end < host.time else { return nil }
+    case .gathered: return nil
+    }
+    let isReady = host.allRunCurrentRelease && host.ballot(leading: client.settings.mapGroup) != nil
+    return isReady ? .gatherLeaders(on: nil) : nil
   }
 
   private func broadcastIfDue() {

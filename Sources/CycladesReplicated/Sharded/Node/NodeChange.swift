@@ -27,6 +27,8 @@ final class NodeChange {
   /// The groups that were not finished at `epoch` when last asked.
   private var unfinished: [UInt32] = []
   private var epoch: UInt64?
+  /// The group that has to fork next, if the map asks for more groups.
+  private var forking: UInt32?
   /// Since when a group has had no leader, or has waited for an unreachable node.
   private var blockedSince: [UInt32: Instant] = [:]
 
@@ -120,13 +122,17 @@ final class NodeChange {
       // After a removal's last move, the map's leader needs an answer from every group once more.
       if epoch != map.epoch || unfinished.isEmpty { unfinished = groups(in: plan) }
       epoch = map.epoch
+      forking =
+        tracker.groupCount < tracker.groupTarget
+        ? ShardLayout.parent(of: UInt32(tracker.groupCount)) : nil
+      if let forking, !unfinished.contains(forking) { unfinished.append(forking) }
       client.survey(unfinished) { [self] in review($0, plan, epoch: map.epoch) }
     }
   }
 
   /// The groups that the change may affect.
   private func groups(in plan: ShardPlan) -> [UInt32] {
-    let all = Array(0...client.settings.mapGroup)
+    let all = tracker.groups
     guard case .add = kind else { return all }
     return all.filter { plan.members[Int($0)].contains(node) }
   }
@@ -134,7 +140,9 @@ final class NodeChange {
   private func review(_ reports: [UInt32: GroupReport], _ plan: ShardPlan, epoch: UInt64) {
     let isRemoval = if case .remove = kind { true } else { false }
     unfinished.removeAll { group in
-      guard let report = reports[group], report.epoch >= epoch else { return false }
+      guard let report = reports[group], report.epoch >= epoch, group != forking else {
+        return false
+      }
       return isRemoval ? report.isWithout(node) : report.isSettled(on: plan.members[Int(group)])
     }
     if unfinished.isEmpty, !isRemoval { return finish(nil) }

@@ -14,6 +14,7 @@ final class Rebalancer {
   private let tracker: MapTracker
   /// The mover does not retain it.
   private let transfers: DrainedTransfers
+  private let forker: Forker?
   private let mover: ShardMover
   private var isSurveying = false
 
@@ -24,8 +25,11 @@ final class Rebalancer {
   private static let idleInterval = Duration.milliseconds(200)
   private static let stepInterval = Duration.milliseconds(40)
 
-  init(_ client: GroupClient, _ tracker: MapTracker, _ transfers: DrainedTransfers, logger: Logger)
-  {
+  init(
+    _ client: GroupClient, _ tracker: MapTracker, _ transfers: DrainedTransfers, _ forker: Forker?,
+    logger: Logger
+  ) {
+    self.forker = forker
     self.client = client
     self.tracker = tracker
     self.transfers = transfers
@@ -39,7 +43,9 @@ final class Rebalancer {
   /// Runs rounds until the host stops.
   func run() {
     forgetDrainedNodes()
-    if dueSteps().isEmpty { return client.later(after: Self.idleInterval, run) }
+    if dueSteps().isEmpty {
+      return client.later(after: client.host.reactor.delay(untilMultipleOf: Self.idleInterval), run)
+    }
     tracker.refresh { [self] isFresh in
       client.later(after: isFresh && takeSteps() ? Self.stepInterval : Self.idleInterval, run)
     }
@@ -47,7 +53,8 @@ final class Rebalancer {
 
   private func dueSteps() -> [ShardMover.Step] {
     mover.dueSteps(of: host.heldGroups, connected: host.reachableNodes) { group, members in
-      tracker.voters(of: group, current: members).map {
+      if forker?.holdsBack(group) == true { return nil }
+      return tracker.voters(of: group, current: members).map {
         ShardMove.WantedMember(node: $0, votes: true)
       }
     }
@@ -69,9 +76,9 @@ final class Rebalancer {
       return client.change(.forget(id: leaving[0].id, epoch: map.epoch))
     }
     isSurveying = true
-    client.survey(Array(0...mapGroup)) { [self] reports in
+    client.survey(tracker.groups) { [self, count = tracker.groups.count] reports in
       isSurveying = false
-      guard reports.count(where: { $1.epoch >= map.epoch }) > mapGroup,
+      guard reports.count(where: { $1.epoch >= map.epoch }) == count,
         let node = leaving.first(where: { node in
           reports.values.allSatisfy { $0.isWithout(NodeID(node.id)) }
         })
@@ -94,7 +101,8 @@ extension GroupReport {
     self.init(
       leader: host.configuration.node.rawValue, voters: voters.map(\.rawValue),
       learners: members.filter { !voters.contains($0.id) }.map(\.id.rawValue),
-      isChanging: status.nextMembership != nil || status.isMembershipUnconfirmed,
+      isChanging: status.nextMembership != nil || status.isMembershipUnconfirmed
+        || (host.appMachine(of: group) as? any ForkingMachine)?.forks.isEmpty == false,
       epoch: tracker.map.epoch,
       unreachable: awaited.filter { !host.reachableNodes.contains($0) }.map(\.rawValue),
       wanted: wanted == tracker.plan.members[Int(group)] ? nil : wanted.map(\.rawValue))

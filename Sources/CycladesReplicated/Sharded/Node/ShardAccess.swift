@@ -21,6 +21,16 @@ package protocol ShardAccess<State>: AnyObject {
   var usesLatestFormats: Bool { get }
 
   var runStatus: RunStatus { get }
+  /// Of a node with *n* reactors, the one with index *i* has the shards of the groups whose remainder is *i*.
+  var layout: KnownLayout { get }
+  /// Whether a replica of this reactor has shards that are on their way to a new group.
+  var isForking: Bool { get }
+  /// Whether no group of this reactor has had anything to do for a while.
+  var isCalm: Bool { get }
+  /// Asks for other groups or leaders. It has to be repeated for as long as it holds.
+  func request(_ request: LayoutRequest)
+  /// The `HOST:PORT` at which the nodes reach one of them.
+  func address(of node: NodeID) -> String?
 
   /// How many bytes of large calls and entries should be on their way to a node.
   func sendWindow(to node: NodeID) -> Int

@@ -5,7 +5,7 @@ import CycladesState
 import CycladesTransport
 import Logging
 
-/// One node of a sharded state: a host with a group for each shard and one for the map. A node
+/// One node of a sharded state: a host with the groups of the shards and one for the map. A node
 /// with several reactors has one of these on each, for a share of the groups.
 ///
 /// It is confined to its reactor and takes time, randomness and I/O only from it, so simulations
@@ -22,7 +22,11 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     didSet { transfers.drainer = observer as? any ShardDrainer }
   }
   private let transfers: DrainedTransfers
+  /// `nil` unless the shards share groups.
+  private let forker: Forker?
   private let peers: PeerKeeper
+  let layout: KnownLayout
+  private let sharesGroups: Bool
   /// By shard, what tasks know of its replica here, and the leadership last told to them.
   private let replicas: [ReplicaEvents]
   private var published: [(leader: NodeID?, term: UInt64?)]
@@ -50,35 +54,48 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     _ initial: State, _ settings: ShardSettings, _ configuration: HostConfiguration,
     addresses: [NodeID: String], skipping skipped: Set<CommandPosition> = [],
     runner: CommandRunner<State> = CommandRunner(), replicas: [ReplicaEvents] = [],
-    siblings: SiblingLink? = nil, registration: Registration = Registration(),
+    siblings: SiblingLink? = nil, layout: KnownLayout? = nil,
+    registration: Registration = Registration(),
     evictionGrace: Duration?, reactor: Reactor, resolver: NameResolver, logger: Logger,
     onFailure: @escaping (ReplicationError) -> Void
   ) throws(ReplicationError) {
     let (owner, bytesMax) = (Owner(), configuration.limits.commandBytesMax)
     let report = { group in owner.node.flatMap { GroupReport(of: group, $0.host, $0.tracker) } }
     let backups = BackupSource(shardCount: settings.shards)
+    let layout = layout ?? KnownLayout(settings.foundingLayout)
     host = try ReplicaHost(configuration, reactor: reactor, logger: logger) { group in
       if group == settings.mapGroup {
         return QueryHandler(bytesMax: .max, report: report).serving(
           TypedMachine(settings.foundingMap))
       }
-      let machine = TypedMachine(
-        initial, appVersion: 1, runner: runner, skipping: skipped,
-        cursor: reactor.isSimulated ? nil : TrapReport.cursor()
-      ) { logger.warning("\($0)", metadata: ["group": "\(group)"]) }
-      machine.releaseVersion = configuration.app?.version ?? State.appVersion
-      machine.effects.onEvent = {
-        if group < replicas.count { replicas[Int(group)].eventsChanged() }
-        owner.node?.observer?.eventsChanged(in: group)
+      let handler = QueryHandler<State>(
+        bytesMax: bytesMax, backups: backups, group: group, report: report)
+      let machine = settings.machine(of: group) { shard in
+        let machine = TypedMachine(
+          initial, appVersion: 1, runner: runner, skipping: skipped,
+          cursor: reactor.isSimulated ? nil : TrapReport.cursor()
+        ) { logger.warning("\($0)", metadata: ["group": "\(shard)"]) }
+        machine.releaseVersion = configuration.app?.version ?? State.appVersion
+        machine.effects.onEvent = {
+          if shard < replicas.count { replicas[Int(shard)].eventsChanged() }
+          owner.node?.observer?.eventsChanged(in: shard)
+        }
+        return handler.serving(machine)
       }
-      return QueryHandler(bytesMax: bytesMax, backups: backups, report: report).serving(machine)
+      if let machine = machine as? ShardGroup<State> {
+        machine.onFork = layout.note(groupCount:)
+        machine.answer = { GroupQuery.append(handler.answer(withoutShard: $0, $1), to: &$2) }
+      }
+      return machine
     }
+    self.layout = layout
+    sharesGroups = settings.sharesGroups
     node = configuration.node
     self.replicas = replicas
     published = Array(repeating: (nil, nil), count: replicas.count)
-    transfers = DrainedTransfers(host, shardCount: settings.shards)
+    transfers = DrainedTransfers(host, layout)
     calls = PendingCalls(host)
-    client = GroupClient(host, settings, siblings: siblings)
+    client = GroupClient(host, settings, layout, siblings: siblings)
     reader = ShardReader(client)
     calls.reader = { [reader, unowned calls] shard, context in
       reader.read(shard) { calls.complete(read: context, $0) }
@@ -87,10 +104,15 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     tracker = MapTracker(
       client, address: addresses[configuration.node]!, registration, evictionGrace: evictionGrace,
       logger: logger)
+    tracker.gathersLeaders = State.self is any RunOwner.Type
+    forker = sharesGroups ? Forker(client, tracker, transfers, logger: logger) : nil
     peers = PeerKeeper(client, tracker, names: addresses, resolver: resolver)
     self.onFailure = onFailure
     owner.node = self
     backups.host = host
+    if sharesGroups {
+      host.expectedMembers = { [weak tracker] in tracker?.plan.members[Int($0)] ?? [] }
+    }
     // A shard may move to any node.
     host.holdAppVersion { [weak tracker] in
       tracker.flatMap { $0.isConfirmed ? $0.map.nodes.map { NodeID($0.id) } : nil }
@@ -103,7 +125,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     host.delegate = self
     client.siblings?.open(client, tracker)
     client.later(tick)
-    client.later(Rebalancer(client, tracker, transfers, logger: logger).run)
+    client.later(Rebalancer(client, tracker, transfers, forker, logger: logger).run)
   }
 
   private func tick() {
@@ -115,12 +137,13 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     changes.removeAll(where: \.change.isFinished)
     tracker.tick()
     transfers.tick()
+    forker?.tick()
     peers.tick(joining: changes.compactMap(\.change.joiningNode))
     reader.retryStalledReads()
     for shard in (0..<UInt32(replicas.count)) where host.configuration.share.has(shard) {
       leadershipChanged(shard)
     }
-    client.later(after: Self.tickInterval, tick)
+    client.later(after: reactor.delay(untilMultipleOf: Self.tickInterval), tick)
   }
 
   /// Changes a node of the cluster, and calls `completion` when the moves are done or cannot be.
@@ -137,9 +160,13 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
 
   /// Asks the leaders of this reactor's shards. `completion` is not called if the node stops first.
   func status(_ completion: @escaping ([ShardStatus]) -> Void) {
-    let shards = (0..<client.settings.mapGroup).filter(host.configuration.share.has)
-    client.survey(shards) { [host] reports in
-      completion(shards.map { ShardStatus(reports[$0], host.status(of: $0)) })
+    let layout = layout.current
+    let groups = (0..<UInt32(layout.groupCount)).filter(host.configuration.share.has)
+    client.survey(groups) { [host] reports in
+      completion(
+        groups.flatMap { group in
+          layout.shards(of: group).map { ShardStatus($0, reports[group], host.status(of: group)) }
+        })
     }
   }
 
@@ -185,6 +212,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   func completeLate(_ context: RequestContext, _ reply: RawSpan) {}
 
   func leadershipChanged(_ group: UInt32) {
+    if group < client.settings.mapGroup { layout.note(groupCount: Int(group) + 1) }
     guard group < replicas.count else { return }
     let now = (leader: host.leader(ofReplica: group), term: term(of: group))
     guard exchange(&published[Int(group)], with: now) != now else { return }
@@ -211,9 +239,30 @@ extension ShardNode: ShardAccess {
 
   var reactor: Reactor { host.reactor }
 
-  func leader(of shard: UInt32) -> NodeID? { host.leader(of: shard) }
-  func knownLeader(of shard: UInt32) -> NodeID? { host.leader(ofReplica: shard) }
-  func term(of shard: UInt32) -> UInt64? { host.ballot(leading: shard).map { UInt64($0.round) } }
+  func leader(of shard: UInt32) -> NodeID? { host.leader(of: layout.group(of: shard)) }
+  func knownLeader(of shard: UInt32) -> NodeID? { host.leader(ofReplica: layout.group(of: shard)) }
+
+  func term(of shard: UInt32) -> UInt64? {
+    let group = layout.group(of: shard)
+    guard let round = host.ballot(leading: group)?.round else { return nil }
+    // The rounds of a new group begin again.
+    return sharesGroups ? round &* UInt64(ShardSettings.shardsMax) &+ UInt64(group) : round
+  }
+
+  var isCalm: Bool { host.isCalm }
+
+  var isForking: Bool {
+    sharesGroups && host.held.contains { shardGroup(UInt32($0))?.forks.isEmpty == false }
+  }
+
+  private func shardGroup(_ group: UInt32) -> ShardGroup<State>? {
+    host.appMachine(of: group) as? ShardGroup<State>
+  }
+
+  func request(_ request: LayoutRequest) { tracker.request(request) }
+  func address(of node: NodeID) -> String? {
+    tracker.map[node].flatMap { $0.address.isEmpty ? nil : $0.address }
+  }
   var usesLatestFormats: Bool { host.allRunCurrentRelease }
   var runStatus: RunStatus { host.runStatus }
   func sendWindow(to node: NodeID) -> Int { host.sendWindow(to: node) }
@@ -225,16 +274,21 @@ extension ShardNode: ShardAccess {
     return versions.contains(nil) ? nil : versions.compactMap(\.self).min()
   }
 
-  func isTransferring(shard: UInt32) -> Bool { host.isTransferring(shard) }
+  func isTransferring(shard: UInt32) -> Bool {
+    let group = layout.group(of: shard)
+    return host.isTransferring(group) || transfers.isHandingOver(group)
+  }
 
   func holdAppVersion(_ isHeld: Bool) { host.configuration.app?.holdVersion(isHeld) }
 
   func machine(of shard: UInt32) -> TypedMachine<State>? {
-    host.appMachine(of: shard) as? TypedMachine<State>
+    sharesGroups
+      ? shardGroup(layout.group(of: shard))?.machine(of: shard)
+      : host.appMachine(of: shard) as? TypedMachine<State>
   }
 
   func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion) {
-    client.write(command, to: shard, completion)
+    client.write(command, toShard: shard, completion)
   }
 
   func confirmRead(of shard: UInt32, _ completion: @escaping Completion) {

@@ -100,6 +100,8 @@ final class SiblingLink: SiblingHosts {
     tellOthers { $0.client?.host.introduced(by: hello) }
   }
 
+  func pass(_ seed: ForkSeed, to host: Int) { tell(host) { $0.client?.host.received(seed) } }
+
   func scrubRuns() { tellOthers { $0.client?.host.scrubRuns() } }
 
   func total(reclaimableBytes: Int) -> Int {

@@ -11,8 +11,8 @@ struct Evictions {
   private let grace: Duration?
   private var detector = DeadNodeDetector(needsMajority: false)
   private(set) var evicted: [NodeID] = []
-  /// The plan without the evicted nodes, and the nodes that it was made for.
-  private var substitute: (nodes: [ShardMap.Node], plan: ShardPlan)?
+  /// The plan without the evicted nodes, and the nodes and the map that it was made for.
+  private var substitute: (nodes: [ShardMap.Node], epoch: UInt64, plan: ShardPlan)?
 
   init(_ settings: ShardSettings, grace: Duration?) {
     self.settings = settings
@@ -28,10 +28,8 @@ struct Evictions {
     evicted = Array((dead ?? []).sorted().prefix(spareCount))
     if evicted.isEmpty { return substitute = nil }
     let nodes = staying.filter { !evicted.contains(NodeID($0.id)) }
-    if substitute?.nodes == nodes { return }
-    let plan = ShardPlan(
-      nodes, shards: settings.shards, replicationFactor: settings.replicationFactor)
-    substitute = (nodes, plan)
+    if substitute?.nodes == nodes, substitute?.epoch == map.epoch { return }
+    substitute = (nodes, map.epoch, settings.plan(for: map, nodes: nodes))
   }
 
   /// The voters that a group should have for now. The planned ones keep their order, so that leaders

@@ -16,6 +16,14 @@ struct ShardMap: ReplicatedState, Codable, Equatable {
     var isLeaving = false
   }
 
+  /// Where the groups of actors prefer to be led.
+  enum Leaders: Codable, Equatable {
+    /// On one node, by default the one that the plan chooses.
+    case gathered(on: UInt32?)
+    /// On all nodes, until at least a log time.
+    case spread(until: UInt64)
+  }
+
   enum Command: Codable {
     /// Adds a node or cancels its removal. `nil` keeps a value, or takes the default.
     case add(id: UInt32, address: String, zone: String?, weight: Double?)
@@ -27,6 +35,12 @@ struct ShardMap: ReplicatedState, Codable, Equatable {
     case forget(id: UInt32, epoch: UInt64)
     /// Sets the cluster ID, once; see `ReplicaHost.origin`.
     case origin(UInt64)
+    /// So many groups exist. It and the commands below need cluster version 9.
+    case noteGroups(Int)
+    case wantGroups(Int)
+    /// Has no effect while the leaders are to stay spread.
+    case gatherLeaders(on: UInt32?)
+    case spreadLeaders(milliseconds: UInt64)
   }
 
   /// Why a command changed nothing.
@@ -37,6 +51,10 @@ struct ShardMap: ReplicatedState, Codable, Equatable {
   /// Sorted by ID.
   private(set) var nodes: [Node]
   private(set) var origin: UInt64?
+  /// The groups that are known to exist, and those that load or size has asked for; `nil` before any.
+  private(set) var groupCount: Int?
+  private(set) var wantedGroupCount: Int?
+  private(set) var leaders: Leaders?
   /// The number of changes so far.
   private(set) var epoch: UInt64 = 0
   private let replicationFactor: Int
@@ -52,13 +70,13 @@ struct ShardMap: ReplicatedState, Codable, Equatable {
 
   mutating func apply(_ command: Command, _ context: ApplyContext) throws(Failure) {
     var changed = self
-    try changed.perform(command)
+    try changed.perform(command, at: context.time)
     if changed == self { return }
     self = changed
     epoch += 1
   }
 
-  private mutating func perform(_ command: Command) throws(Failure) {
+  private mutating func perform(_ command: Command, at time: UInt64) throws(Failure) {
     switch command {
     case .add(let id, let address, let zone, let weight):
       if index(id) == nil {
@@ -68,7 +86,7 @@ struct ShardMap: ReplicatedState, Codable, Equatable {
         nodes.insert(Node(id: id, address: address), at: nodes.count { $0.id < id })
       }
       nodes[index(id)!].isLeaving = false
-      try perform(.update(id: id, zone: zone, weight: weight))
+      try perform(.update(id: id, zone: zone, weight: weight), at: time)
     case .update(let id, let zone, let weight):
       guard let index = index(id) else {
         throw Failure(message: "it is not in the cluster; add it first")
@@ -96,6 +114,12 @@ struct ShardMap: ReplicatedState, Codable, Equatable {
       if epoch == self.epoch { nodes.removeAll { $0.id == id && $0.isLeaving } }
     case .origin(let number):
       if origin == nil, number > 1 { origin = number }
+    case .noteGroups(let count): groupCount = max(groupCount ?? 0, count)
+    case .wantGroups(let count): wantedGroupCount = max(wantedGroupCount ?? 0, count)
+    case .gatherLeaders(let hub):
+      if case .spread(let end) = leaders, time < end { return }
+      leaders = .gathered(on: hub)
+    case .spreadLeaders(let milliseconds): leaders = .spread(until: time + milliseconds)
     }
   }
 

@@ -8,7 +8,7 @@ import CycladesRing
 /// This function also gives the founding members, so it can never change.
 struct ShardPlan {
   /// By group, the nodes that should hold it, with the preferred leader first. The shards are
-  /// followed by the group of the map.
+  /// followed by the group of the map. A group that is not to exist has none.
   private(set) var members: [[NodeID]]
   private let ring: Ring
 
@@ -16,7 +16,9 @@ struct ShardPlan {
   static let mapReplicas = 5
 
   /// `nodes` must be valid, and at least one must stay; `ShardMap` ensures both.
-  init(_ nodes: [ShardMap.Node], shards: Int, replicationFactor: Int) {
+  ///
+  /// - Parameter sharedGroups: Their number, if the shards share groups.
+  init(_ nodes: [ShardMap.Node], shards: Int, replicationFactor: Int, sharedGroups: Int? = nil) {
     let staying = nodes.filter { !$0.isLeaving }
     var builder = try! RingBuilder()
     for node in staying {
@@ -27,8 +29,14 @@ struct ShardPlan {
     func preferences(_ key: String, _ count: Int) -> [NodeID] {
       ring.preferenceList(of: key, count: count).map { NodeID(UInt32($0.id)!) }
     }
-    members = (0..<shards).map { preferences("shard-\($0)", replicationFactor) }
+    if let sharedGroups {
+      let lists = (0..<sharedGroups).map { preferences("shard-\($0)", staying.count) }
+      members = Self.balance(lists, over: staying, replicationFactor: replicationFactor)
+    } else {
+      members = (0..<shards).map { preferences("shard-\($0)", replicationFactor) }
+    }
     spreadLeaders(over: staying)
+    members += Array(repeating: [], count: shards - members.count)
     members.append(preferences("map", max(Self.mapReplicas, replicationFactor)))
   }
 
@@ -37,6 +45,49 @@ struct ShardPlan {
     ring.preferenceList(of: "shard-\(group)", count: ring.members.count).map {
       NodeID(UInt32($0.id)!)
     }
+  }
+
+  /// The ring alone would leave some nodes without any of few groups, and give others all. So each group takes
+  /// the first nodes of its preference list that have less than their share, in as many zones as there are.
+  private static func balance(
+    _ lists: [[NodeID]], over nodes: [ShardMap.Node], replicationFactor: Int
+  )
+    -> [[NodeID]]
+  {
+    let count = min(replicationFactor, nodes.count)
+    let total = nodes.reduce(0) { $0 + $1.weight }
+    var room: [NodeID: Double] = [:]
+    var zones: [NodeID: String] = [:]
+    for node in nodes {
+      room[NodeID(node.id)] = Double(lists.count * count) * node.weight / total
+      zones[NodeID(node.id)] = node.zone.isEmpty ? nil : node.zone
+    }
+    return lists.map { list in
+      var chosen: [NodeID] = []
+      func cost(of node: NodeID) -> (Int, Int) {
+        let neighbours = zones[node] == nil ? 0 : chosen.count { zones[$0] == zones[node] }
+        // Rounding errors must not decide.
+        return (neighbours, room[node]! > 0.999 ? 0 : room[node]! > 0.001 ? 1 : 2)
+      }
+      while chosen.count < count {
+        chosen.append(list.filter { !chosen.contains($0) }.min { cost(of: $0) < cost(of: $1) }!)
+      }
+      for node in chosen { room[node]! -= 1 }
+      return list.filter(chosen.contains)
+    }
+  }
+
+  /// Has all groups prefer their leaders in one order, so that they also stay together through a failover.
+  ///
+  /// - Parameter hub: Comes first. Then the nodes with the most groups do, and of those the heaviest.
+  mutating func gatherLeaders(on hub: NodeID?, among nodes: [ShardMap.Node]) {
+    let groups = members.indices.dropLast()
+    func rank(of node: NodeID) -> (Int, Int, Double) {
+      let weight = nodes.first { $0.id == node.rawValue }?.weight ?? 0
+      return (node == hub ? 1 : 0, groups.count { members[$0].contains(node) }, weight)
+    }
+    let order = preferences(of: 0).map { ($0, rank(of: $0)) }.sorted { $0.1 > $1.1 }.map(\.0)
+    for group in groups { members[group] = order.filter(members[group].contains) }
   }
 
   /// Consistent hashing with bounded loads: a shard is led by its first preference, unless that

@@ -62,7 +62,7 @@ final class FinalSnapshots: SnapshotWriterOwner {
       let name = SnapshotFormat.name(group: id.group, slot: id.slot) + SnapshotFormat.unfinished
       try? Files.remove(host.folder.path + "/" + name)
       do {
-        try host.folder.write(replica.runMachine?.runs.all ?? [], of: group)
+        try host.folder.write(replica.machine.namedRuns, of: group)
         writers[id] = try SnapshotWriter(
           id, replica.snapshotHead, app.checkedSnapshot(), cluster: host.cluster, node: host.node,
           folder: host.folder, reactor: host.reactor, owner: self)

@@ -10,6 +10,7 @@ final class HostedApp {
   let runs: RunStore?
   let fence: LostNodeFence
   let encodings: EncodingScheduler
+  let forks: ForkSeeder
   private(set) var announcement: AppAnnouncement
   /// Those that began with another `FoundingSource`.
   var conflictingFounders: Set<NodeID> = []
@@ -33,7 +34,8 @@ final class HostedApp {
       ? nil
       : ReleaseGate(
         version: latest, flag: settings.requiresLatestVersion, isFolderNew: isFolderNew, host: host)
-    runs = machine is any RunMachine ? RunStore(host) : nil
+    runs = machine is any RunMachine || machine is any MultiShardMachine ? RunStore(host) : nil
+    forks = ForkSeeder(host)
     upgrader = AppUpgrader(settings, gate: gate, host: host)
     encodings = EncodingScheduler(host)
     announcement = AppAnnouncement(
@@ -51,6 +53,7 @@ final class HostedApp {
 
   func stop() {
     history.stop()
+    forks.stop()
     runs?.stop()
   }
 
@@ -66,6 +69,7 @@ final class HostedApp {
     upgrader.tick(now)
     gate?.share()
     runs?.tick(now)
+    forks.tick()
     fence.tick()
     firstSnapshots.tick(now, host.snapshots)
     encodings.tick(digesting: &history.digesting)
@@ -131,8 +135,8 @@ extension ReplicaHost {
 
   package var runStatus: RunStatus { app?.runs?.status ?? RunStatus() }
 
-  package func runCounters(of group: UInt32) -> RunCounters {
-    app?.runs?.counters[Int(group)] ?? RunCounters()
+  package func runCounters(of shard: UInt32) -> RunCounters {
+    app?.runs?.counters[Int(shard)] ?? RunCounters()
   }
 
   /// Stops like `stop()`, with a snapshot of an app's states, and then calls `done`.

@@ -5,7 +5,8 @@ import Logging
 extension ReplicaHost {
   /// Has a group's leader queue its commands, and fire no timers, until a time. It still answers reads.
   package func holdProposals(of group: UInt32, until time: Instant) {
-    member(Int(group))?.heldUntil = time.nanoseconds
+    guard let replica = member(Int(group)), replica.heldUntil != time.nanoseconds else { return }
+    replica.heldUntil = time.nanoseconds
     // The timer only wakes the event loop.
     reactor.schedule(after: time > reactor.now ? time - reactor.now : .zero) {}
   }

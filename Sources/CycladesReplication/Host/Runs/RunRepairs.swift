@@ -76,33 +76,35 @@ final class RunRepairs {
   }
 
   private func askPeer(for id: SnapshotID, _ now: UInt64) {
-    let group = Int(id.group)
-    guard var repair = repairs[id], let replica = host.member(group) else { return }
+    let shard = Int(id.group)
+    guard var repair = repairs[id], let replica = store.owners(of: shard).first?.replica else {
+      return
+    }
     defer { repairs[id] = repair }
     repair.askAt = now + Self.askInterval
-    guard store.transfers.mayRepair(group) else { return repair.lostAt = now + Self.waitMax }
+    guard store.transfers.mayRepair(shard) else { return repair.lostAt = now + Self.waitMax }
     let peers = replica.core.schedule.newest.members.map(\.id).filter { $0 != host.node }
     if peers.isEmpty || now >= repair.lostAt {
       for run in store.runs(id) where run.health == .damaged { run.health = .lost }
     }
     if peers.isEmpty { return }
     repair.askCount += 1
-    var header = SnapshotID(runWithSeal: id.lastSeal!, of: group)
+    var header = SnapshotID(runWithSeal: id.lastSeal!, of: shard)
       .header(.snapshotPull, index: 0, cluster: host.cluster, node: host.node)
     host.send(&header, RawSpan(), to: peers[repair.askCount % peers.count])
   }
 
   /// Fetches a run that a peer offers, if it replaces a damaged one.
-  func consider(_ info: RunInfo, of group: Int, from peer: NodeID) {
-    guard !host.snapshots.isReceiving(group), store.transfers.mayRepair(group),
-      let runs = host.member(group)?.runMachine?.runs,
-      let positions = runs.positions(coveredBy: info),
-      runs.all[positions].contains(where: { $0.health != .intact })
+  func consider(_ info: RunInfo, of shard: Int, from peer: NodeID) {
+    guard let (replica, machine) = store.owners(of: shard).first,
+      !host.snapshots.isReceiving(replica.index), store.transfers.mayRepair(shard),
+      let positions = machine.runs.positions(coveredBy: info),
+      machine.runs.all[positions].contains(where: { $0.health != .intact })
     else { return }
-    store.transfers.repair(with: info, of: group, from: peer) { [unowned host] run in
-      host.member(group)?.runMachine?.runs.adopt(run)
+    store.transfers.repair(with: info, of: shard, from: peer) { [unowned host, unowned store] run in
+      store.adopt(run, of: shard)
       host.logger.notice(
-        "replaced a damaged run", metadata: ["group": "\(group)", "peer": "\(peer)"])
+        "replaced a damaged run", metadata: ["shard": "\(shard)", "peer": "\(peer)"])
     }
   }
 }

@@ -16,6 +16,8 @@ package struct RunStatus: Sendable {
   package var diskLevel = DiskLevel.normal
   package var isReclaiming = false
   package var isBeyondHelp = false
+  /// Whether a peer cannot catch up, because its snapshot names a run that is lost.
+  package var lacksRunForPeer = false
 
   package init() {}
 }

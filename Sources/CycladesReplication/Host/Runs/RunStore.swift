@@ -15,13 +15,14 @@ final class RunStore: SnapshotWriterOwner {
   /// Several runs share a file when a group has two machines for a while.
   private var files: [SnapshotID: [Run]] = [:]
   private var jobs: [SnapshotID: (job: Job, writer: SnapshotWriter)] = [:]
-  /// By group, after a failure.
+  /// By shard, after a failure.
   private var mergeAgainAt: [Int: UInt64] = [:]
   private var flushAgainAt: UInt64 = 0
   private var isFlushFailing = false
   private var progressAt: UInt64 = 0
   private var sweepAt: UInt64 = 0
   private(set) var status = RunStatus()
+  /// By shard.
   var counters: [Int: RunCounters] = [:]
   private var usage = RunUsage()
   private var gauge = DiskGauge()
@@ -50,7 +51,7 @@ final class RunStore: SnapshotWriterOwner {
   /// Takes over the runs of the snapshots that the groups start from, and removes all others.
   func open(keeping snapshots: [StoredSnapshot]) throws(ReplicationError) {
     for snapshot in snapshots {
-      for run in snapshot.runs { register(run, of: Int(snapshot.id.group)) }
+      for named in snapshot.runs { keep(named, in: snapshot.id.group) }
     }
     let kept = Set(files.keys.map(SnapshotFormat.name))
     for name in try Files.names(in: host.folder.path)
@@ -77,16 +78,32 @@ final class RunStore: SnapshotWriterOwner {
   func intactRun(_ id: SnapshotID) -> Run? { runs(id).first { $0.health == .intact } }
   func isWriting(_ id: SnapshotID) -> Bool { jobs[id] != nil }
 
-  private func register(_ run: Run, of group: Int) {
-    files[SnapshotID(run: run.info, of: group), default: []].append(run)
+  /// Takes over a run whose file is in the folder.
+  func keep(_ named: NamedRun, in group: UInt32) {
+    let id = SnapshotID(named, in: group)
+    if !runs(id).contains(where: { $0 === named.run }) { files[id, default: []].append(named.run) }
   }
 
   /// Notes that a run's file is durable and intact, also for the runs that share it.
-  func add(_ run: Run, of group: Int, index: RunIndex?) {
-    let id = SnapshotID(run: run.info, of: group)
-    if !runs(id).contains(where: { $0 === run }) { register(run, of: group) }
+  func add(_ run: Run, of shard: Int, index: RunIndex?) {
+    let id = SnapshotID(run: run.info, of: shard)
+    keep(NamedRun(run: run), in: id.group)
     shortfalls.bytes[id] = nil
     for sharer in runs(id) { sharer.attach(to: host.folder.path(of: id), index: index) }
+  }
+
+  private var shards: [ShardRuns] { host.held.flatMap { host.member($0)?.shardRuns ?? [] } }
+
+  /// The replicas that have the runs of a shard, with the one that serves it first. During a fork there are two.
+  func owners(of shard: Int) -> [(replica: Group, machine: any RunMachine)] {
+    host.held.reversed().compactMap(host.member).compactMap { replica in
+      replica.shardRuns.first { $0.shard == shard }.map { (replica, $0.machine) }
+    }
+  }
+
+  /// Puts a run in the place of those that it covers.
+  func adopt(_ run: Run, of shard: Int) {
+    for owner in owners(of: shard) { owner.machine.runs.adopt(run) }
   }
 
   private func removeUnusedFiles() {
@@ -117,7 +134,7 @@ final class RunStore: SnapshotWriterOwner {
       return $0 + max(0, byteCount - $1.writer.byteCount)
     }
     usage = RunUsage(
-      host.held.compactMap { host.member($0)?.runMachine },
+      shards.filter { !$0.hasLeft }.map(\.machine),
       fileBytes: jobs.values.reduce(stored) { $0 + $1.writer.byteCount },
       mergingBytes: merging, snapshotBytes: host.snapshots.byteCount)
     return usage.unwrittenBytes + usage.mergeBytes
@@ -167,7 +184,7 @@ final class RunStore: SnapshotWriterOwner {
 
   func tick(_ now: UInt64) {
     transfers.tick(now)
-    startFlushes(now)
+    if !host.isCalm || now >= sweepAt { startFlushes(now) }
     guard now >= sweepAt else { return }
     sweepAt = now + Self.sweepInterval / (host.snapshots.space.isShort ? 4 : 1)
     removeUnusedFiles()
@@ -178,8 +195,8 @@ final class RunStore: SnapshotWriterOwner {
     repairs.tick(now)
     scrubber.tick(now)
     for group in host.held {
-      guard let runs = host.member(group)?.runMachine?.runs else { continue }
-      host.snapshots.release(runsOutside: runs.all, of: group, now: now)
+      guard let shards = host.member(group)?.shardRuns, !shards.isEmpty else { continue }
+      host.snapshots.release(runsOutside: shards, of: group, now: now)
     }
   }
 
@@ -192,24 +209,17 @@ final class RunStore: SnapshotWriterOwner {
     replayEndsAt = replayEndsAt ?? now + Self.replayTime
     var isCatchingUp = now < replayEndsAt!
     for group in host.held {
-      guard let replica = host.member(group), let runs = replica.runMachine?.runs.all, !runs.isEmpty
-      else { continue }
-      if replica.core.lag > Self.lagMax { isCatchingUp = true }
-      if runs.count > status.runCountMax,
-        runs.allSatisfy({ $0.health == .intact }) || planted("damageBlocksMerges")
-      {
-        status.runCountMax = runs.count
-      }
-      for run in runs {
-        guard let image = run.image else { continue }
-        status.unwrittenBytes += image.count
-        let id = SnapshotID(run: run.info, of: group)
-        if intactRun(id) != nil {
-          add(run, of: group, index: nil)
-          host.snapshots.runWasWritten(of: group, error: nil)
-        } else if now >= flushAgainAt, jobs.count - mergeCount < Self.flushesMax {
-          start(.flush(run), id, RunImage(image))
+      guard let replica = host.member(group) else { continue }
+      for own in replica.shardRuns {
+        let runs = own.machine.runs.all
+        if runs.isEmpty { continue }
+        if replica.withCore({ $0.lag }) > Self.lagMax { isCatchingUp = true }
+        if runs.count > status.runCountMax, !own.hasLeft,
+          runs.allSatisfy({ $0.health == .intact }) || planted("damageBlocksMerges")
+        {
+          status.runCountMax = runs.count
         }
+        for run in runs { flush(run, of: own.shard, now) }
       }
     }
     if status.unwrittenBytes == 0 { isFlushFailing = false }
@@ -224,6 +234,19 @@ final class RunStore: SnapshotWriterOwner {
     status.diskLevel = gauge.level
     status.isReclaiming = gauge.isReclaiming
     status.isBeyondHelp = gauge.isBeyondHelp
+    status.lacksRunForPeer = now < transfers.lacksRunUntil
+  }
+
+  private func flush(_ run: Run, of shard: Int, _ now: UInt64) {
+    guard let image = run.image else { return }
+    status.unwrittenBytes += image.count
+    let id = SnapshotID(run: run.info, of: shard)
+    if intactRun(id) != nil {
+      add(run, of: shard, index: nil)
+      host.snapshots.runWasWritten(of: shard, error: nil)
+    } else if now >= flushAgainAt, jobs.count - mergeCount < Self.flushesMax {
+      start(.flush(run), id, RunImage(image))
+    }
   }
 
   private func startMerges(_ now: UInt64) {
@@ -231,16 +254,16 @@ final class RunStore: SnapshotWriterOwner {
     let mergesMax = host.snapshots.space.isShort ? 1 : Self.mergesMax
     guard mergeCount < mergesMax else { return }
     let merging = jobs.compactMap { if case .merge = $1.job { Int($0.group) } else { nil } }
-    let due = host.held.compactMap { group -> (group: Int, machine: any RunMachine)? in
-      guard !merging.contains(group), now >= mergeAgainAt[group] ?? 0 else { return nil }
-      return host.member(group)?.runMachine.map { (group, $0) }
+    let due = shards.filter {
+      !$0.hasLeft && !merging.contains($0.shard) && now >= mergeAgainAt[$0.shard] ?? 0
     }
-    for (group, machine) in due.sorted(by: { $0.machine.runs.count > $1.machine.runs.count }) {
+    for own in due.sorted(by: { $0.machine.runs.count > $1.machine.runs.count }) {
+      let machine = own.machine
       guard mergeCount < mergesMax,
         let inputs = machine.runs.nextIntactMerge(avoidsLostRuns: !planted("damageBlocksMerges"))
       else { continue }
       let merge = RunMerge(inputs, fold: machine.fold)
-      let id = SnapshotID(run: merge.info, of: group)
+      let id = SnapshotID(run: merge.info, of: own.shard)
       if let run = intactRun(id) {
         machine.runs.adopt(run)
         continue
@@ -277,25 +300,25 @@ final class RunStore: SnapshotWriterOwner {
   }
 
   func written(_ file: StoredSnapshot) {
-    let group = Int(file.id.group)
+    let shard = Int(file.id.group)
     switch jobs.removeValue(forKey: file.id)?.job {
     case nil: return
     case .flush(let run):
       isFlushFailing = false
-      add(run, of: group, index: try? run.index())
-      host.snapshots.runWasWritten(of: group, error: nil)
+      add(run, of: shard, index: try? run.index())
+      host.snapshots.runWasWritten(of: shard, error: nil)
     case .merge(let merge, _):
       guard let run = merge.run else {
         try? Files.remove(file.path)
         return failed(
-          .merge(merge, byteCount: 0), of: group, ReplicationError(.ioFailed, "an input is damaged")
+          .merge(merge, byteCount: 0), of: shard, ReplicationError(.ioFailed, "an input is damaged")
         )
       }
-      add(run, of: group, index: try? run.index())
-      host.member(group)?.runMachine?.runs.adopt(run)
-      counters[group, default: .init()].merges += 1
+      add(run, of: shard, index: try? run.index())
+      adopt(run, of: shard)
+      counters[shard, default: .init()].merges += 1
     }
-    counters[group, default: .init()].writtenBytes += file.byteCount
+    counters[shard, default: .init()].writtenBytes += file.byteCount
     progressAt = host.now
     startFlushes(host.now)
     startMerges(host.now)
@@ -305,10 +328,10 @@ final class RunStore: SnapshotWriterOwner {
     if let job = jobs.removeValue(forKey: id)?.job { failed(job, of: Int(id.group), error) }
   }
 
-  private func failed(_ job: Job, of group: Int, _ error: ReplicationError) {
-    let metadata: Logger.Metadata = ["group": "\(group)", "error": "\(error)"]
+  private func failed(_ job: Job, of shard: Int, _ error: ReplicationError) {
+    let metadata: Logger.Metadata = ["shard": "\(shard)", "error": "\(error)"]
     guard case .flush = job else {
-      mergeAgainAt[group] = host.now + (isShortOfSpace ? 1 : 5) * Self.retryInterval
+      mergeAgainAt[shard] = host.now + (isShortOfSpace ? 1 : 5) * Self.retryInterval
       return host.logger.warning("cannot merge runs; retrying later", metadata: metadata)
     }
     flushAgainAt = host.now + Self.retryInterval / 4
@@ -316,6 +339,6 @@ final class RunStore: SnapshotWriterOwner {
       host.logger.error(
         "cannot write a run; actors cannot grow until a retry succeeds", metadata: metadata)
     }
-    host.snapshots.runWasWritten(of: group, error: error)
+    host.snapshots.runWasWritten(of: shard, error: error)
   }
 }

@@ -1,0 +1,150 @@
+import CycladesActorTesting
+import Foundation
+import Testing
+
+@testable import CycladesActors
+@testable import CycladesActorsTests
+
+distributed actor Badge: DurableActor {
+  typealias ActorSystem = ActorCluster
+  static let number = ActorIndex<Badge, Int>("number") { $0 }
+  static let code = ActorIndex<Badge, String>("code", unique: true) { $0.map { "code \($0)" } }
+  static let indexes: [any AnyActorIndex] = [number, code]
+  var state: Int?
+
+  distributed func set(_ number: Int) { state = number }
+}
+
+extension ActorCluster {
+  fileprivate func groups() async throws -> [UInt32?] { try await status().shards.map(\.group) }
+
+  fileprivate func awaitGroups(_ groups: [UInt32]) async throws {
+    try await waitUntil {
+      let status = try await status()
+      return status.shards.map(\.group) == groups
+        && status.shards.allSatisfy { $0.leader != nil && $0.members == $0.planned }
+    }
+  }
+}
+
+@Suite(.timeLimit(.minutes(5))) struct ForkTests {
+  private let types: [any DurableActor.Type] = [Folder.self, Badge.self]
+
+  private func start(
+    _ id: UInt32, of nodes: LoopbackNodes, reactors: Int = 1, sharesGroups: Bool = true,
+    backup: String? = nil
+  )
+    async throws -> ActorCluster
+  {
+    var configuration = nodes.configuration(id, founders: 3)
+    configuration.reactors = reactors
+    configuration.sharesGroups = sharesGroups
+    return try await ActorCluster.start(
+      configuration, actors: types, options: nodes.options, restoringFrom: backup)
+  }
+
+  private func found(_ nodes: LoopbackNodes, sharesGroups: Bool = true, backup: String? = nil)
+    async throws -> [ActorCluster]
+  {
+    var clusters: [ActorCluster] = []
+    for id: UInt32 in 1...3 {
+      clusters.append(try await start(id, of: nodes, sharesGroups: sharesGroups, backup: backup))
+    }
+    return clusters
+  }
+
+  private func expectBadges(below count: Int, in cluster: ActorCluster) async throws {
+    let keys = (0..<count).map { "\($0)" }
+    #expect(
+      try await cluster.keys(orderedBy: Badge.number).reduce(into: []) { $0.append($1) } == keys)
+    #expect(
+      try await cluster.keys(of: Badge.self).reduce(into: []) { $0.append($1) }.sorted()
+        == keys.sorted())
+    for number in [0, count / 2, count - 1, count] {
+      let found = try await cluster.keys(where: Badge.code, is: "code \(number)").reduce(into: []) {
+        $0.append($1)
+      }
+      #expect(found == (number < count ? ["\(number)"] : []))
+    }
+  }
+
+  @Test("a node with two reactors forks the group under calls, which neither fail nor repeat")
+  func underCalls() async throws {
+    let nodes = try LoopbackNodes()
+    nodes.options.sealBytes = 2000
+    var clusters = try await found(nodes)
+    let client = try await ActorCluster.connect(
+      cluster: "test", to: ["127.0.0.1:\(nodes.ports[0])"], actors: types, options: nodes.options)
+    for number in 0..<40 { try await client.actor(Badge.self, "\(number)").set(number) }
+    try await client.forEachFolder(below: 200) { try await $0.write(200) }
+    #expect(try await client.groups() == [0, 0, 0, 0, 0, 0])
+
+    let callers = [client, clusters[1]].enumerated().map { index, cluster in
+      Task {
+        var round = 0
+        while !Task.isCancelled {
+          round += 1
+          // A task of its own is not cancelled.
+          try await Task { [round] in
+            for key in 0..<12 {
+              let visits = try await cluster.actor(Folder.self, "\(12 * index + key)").visit()
+              #expect(visits == round)
+            }
+            try await expectBadges(below: 40, in: cluster)
+          }.value
+        }
+      }
+    }
+    clusters.append(try await start(4, of: nodes, reactors: 2))
+    try await client.awaitGroups([0, 1, 2, 3, 0, 1])
+    for caller in callers { caller.cancel() }
+    for caller in callers { try await caller.value }
+
+    for cluster in [client] + clusters { await cluster.stop() }
+    clusters = try await found(nodes) + [start(4, of: nodes, reactors: 2)]
+    try await clusters[3].forEachFolder(below: 200) {
+      let text = try await $0.text()
+      #expect(text.count > 200)
+    }
+    try await expectBadges(below: 40, in: clusters[3])
+    for cluster in clusters { await cluster.stop() }
+  }
+
+  @Test(
+    "a cluster with a group for each shard gathers its leaders, takes a new node, and is restored as one group"
+  )
+  func ownGroups() async throws {
+    let nodes = try LoopbackNodes()
+    var clusters = try await found(nodes, sharesGroups: false)
+    for number in 0..<40 { try await clusters[0].actor(Badge.self, "\(number)").set(number) }
+    try await waitUntil {
+      let leaders = Set(try await clusters[0].status().shards.map(\.leader))
+      return leaders.count == 1 && leaders != [nil]
+    }
+    clusters.append(try await start(4, of: nodes))
+    try await clusters[3].awaitGroups([0, 1, 2, 3, 4, 5])
+    try await expectBadges(below: 40, in: clusters[3])
+    try await clusters[3].backUp(to: nodes.folder + "/backup")
+    for cluster in clusters { await cluster.stop() }
+
+    let others = try LoopbackNodes()
+    clusters = try await found(others, backup: nodes.folder + "/backup")
+    try await clusters[0].awaitGroups([0, 0, 0, 0, 0, 0])
+    try await expectBadges(below: 40, in: clusters[0])
+    for cluster in clusters { await cluster.stop() }
+    withExtendedLifetime((nodes, others)) {}
+  }
+
+  @Test("simulated clusters fork, except those that are as release 0.5.0 founded them")
+  func simulated() throws {
+    var options = ActorOptions()
+    options.shards = 8
+    for (seed, isShared) in [(1, true), (14, false)] as [(UInt64, Bool)] {
+      try ActorSimulation.run([Folder.self], seed: seed, options: options) { simulation in
+        let before = simulation.groupCount
+        await simulation.sleep(for: .seconds(30))
+        #expect(isShared ? simulation.groupCount > before : before == 8)
+      }
+    }
+  }
+}
