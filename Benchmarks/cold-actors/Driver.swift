@@ -150,7 +150,6 @@ final class Driver: Sendable {
 
   private func status() async throws -> [String: Double] {
     let status = try await cluster.status()
-    let ledCounts = status.nodes.map { node in status.shards.count { $0.leader == node.id } }
     guard let actors = status.actors, let storage = actors.storage else {
       throw Failure("no shard has answered")
     }
@@ -158,7 +157,8 @@ final class Driver: Sendable {
       "actors": actors.countByType.values.reduce(0, +), "stored": actors.storedBytes,
       "buffer": storage.bufferBytes, "index": storage.indexBytes, "disk": storage.diskBytes,
       "runs": storage.runCount, "reads": storage.coldReads, "written": storage.writtenBytes,
-      "unchecked": actors.releaseCheck?.uncheckedShards ?? 0, "fewestLed": ledCounts.min() ?? 0,
+      "unchecked": actors.releaseCheck?.uncheckedShards ?? 0,
+      "leader": Int(status.shards[0].leader ?? 0),
     ].mapValues(Double.init)
   }
 }

@@ -6,13 +6,10 @@ struct ActorLoads {
   private let names: [String]
 
   init(_ node: Node) async throws {
-    var options = ActorOptions()
-    if node.shards != 0 { options.shards = node.shards }
     names = node.names
-    cluster = try await ActorCluster.start(
-      node.configuration,
-      actors: [Counter.self, SerialCounter.self, Cart.self, PlainCart.self, Relay.self],
-      options: options)
+    cluster = try await node.startActors([
+      Counter.self, SerialCounter.self, Cart.self, PlainCart.self, Relay.self,
+    ])
   }
 
   func perform(_ request: Request) async throws -> Tally {
@@ -23,6 +20,13 @@ struct ActorLoads {
       try await CounterLoad(
         increment: { try await cluster.actor(SerialCounter.self, names[$0]).add(1) },
         value: { try await cluster.actor(SerialCounter.self, names[$0]).value() }
+      ).perform(request)
+    case "busy":
+      try await CounterLoad(
+        increment: {
+          try await cluster.actor(Counter.self, "busy\($0)").compute(for: .milliseconds(1))
+        },
+        value: { try await cluster.actor(Counter.self, "busy\($0)").value() }
       ).perform(request)
     case "messages": try await messages(request)
     default: try await carts(request).perform(request)

@@ -8,6 +8,13 @@ distributed actor Counter: DurableActor {
 
   distributed func add(_ amount: Int) -> Int { state.increase(by: amount) }
   distributed func value() -> Int { state }
+
+  /// Uses so much CPU time, and then adds 1.
+  distributed func compute(for time: Duration) -> Int {
+    let end = threadTime() + time
+    while threadTime() < end {}
+    return state.increase(by: 1)
+  }
 }
 
 /// Starts a call only when the previous one has committed.

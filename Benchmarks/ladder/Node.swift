@@ -1,11 +1,14 @@
 import CycladesActors
+import CycladesOperations
 import CycladesPaxos
+import CycladesReplicated
 import CycladesReplication
 import CycladesTransport
+import FoundationEssentials
 import Logging
 
 enum Layer: String, CaseIterable {
-  case language, core, replica, replicated, sharded, actors
+  case language, core, replica, replicated, sharded, actors, indexes
   #if Macros
     case fastCodable
   #endif
@@ -23,22 +26,25 @@ struct Node {
   let shards: Int
   /// The keys as strings, made before any measurement.
   let names: [String]
+  /// For actors, 0 makes it a client.
   let id: NodeID
   let directory: String
   let peers: [NodeID: SocketAddress]
   private(set) var logger = Logger(label: "ladder", factory: StreamLogHandler.standardError(label:))
 
   init(_ arguments: [String]) throws {
-    guard arguments.count == 6, let layer = Layer(rawValue: arguments[0]),
+    guard arguments.count == 7, let layer = Layer(rawValue: arguments[0]),
       let shards = Int(arguments[1]), let keys = UInt(arguments[2]), let id = UInt32(arguments[3]),
-      let port = UInt16(arguments[5])
+      let port = UInt16(arguments[5]), let count = UInt16(arguments[6])
     else { throw Failure("this is one node of a benchmark; run `make bench ARGS=ladder`") }
     self.layer = layer
     self.shards = shards
     self.id = NodeID(id)
     names = (0..<keys).map { "user\($0)" }
     directory = arguments[4]
-    peers = [1: port, 2: port + 1, 3: port + 2].mapValues { .loopback(port: $0) }
+    peers = Dictionary(
+      uniqueKeysWithValues: (0..<count).map { (NodeID(UInt32($0) + 1), .loopback(port: port + $0)) }
+    )
     logger.logLevel = .error
   }
 
@@ -50,6 +56,27 @@ struct Node {
     return configuration
   }
 
+  func startActors(_ types: [any DurableActor.Type]) async throws -> ActorCluster {
+    var options = ActorOptions()
+    if shards != 0 { options.shards = shards }
+    guard peers[id] == nil else {
+      return try await ActorCluster.start(configuration, actors: types, options: options)
+    }
+    return try await ActorCluster.connect(
+      cluster: "bench", to: peers.values.map(\.description), actors: types, options: options,
+      logger: logger)
+  }
+
+  /// What `cyclades status --app` gets from this node, as JSON.
+  func report() async throws -> String {
+    let link = try await ReplicatedClientConfiguration(
+      cluster: "bench", addresses: [peers[id]!.description]
+    ).connect()
+    let report = try await link.report()
+    await link.close()
+    return String(decoding: try JSONEncoder().encode(report), as: UTF8.self)
+  }
+
   func start() async throws -> Perform {
     switch layer {
     case .language: return LoopbackSystem.load(keyCount: names.count).perform
@@ -58,6 +85,7 @@ struct Node {
     case .replicated: return try await startReplicated()
     case .sharded: return try await startSharded()
     case .actors: return try await ActorLoads(self).perform
+    case .indexes: return try await IndexLoads(self).perform
     #if Macros
       case .fastCodable:
         let replica = try await Replicated.start(MacroCounters(), configuration)

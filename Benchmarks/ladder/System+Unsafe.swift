@@ -7,6 +7,13 @@ func coarseNanoseconds() -> Int {
   return 1_000_000_000 * now.tv_sec + now.tv_nsec
 }
 
+/// The CPU time of this thread.
+func threadTime() -> Duration {
+  var time = timespec()
+  unsafe clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+  return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
+}
+
 extension Int {
   init(littleEndianBytes bytes: [UInt8]) {
     self = unsafe bytes.span.bytes.littleEndianInteger() ?? 0

@@ -1,7 +1,7 @@
 // One node of a rung of the ladder, with its callers in the same process. suite/ladder_nodes.py
-// starts three, sends each a `Request` per line, and reads a `Tally` per line.
+// starts them, sends each a `Request` per line, and reads a `Tally` per line. The line `report` gets the status of an app.
 //
-//   ladder LAYER SHARDS KEYS ID FOLDER FIRST-OF-THREE-PORTS
+//   ladder LAYER SHARDS KEYS ID FOLDER FIRST-PORT NODES
 //   ladder layers      lists the layers of this build
 
 import Glibc
@@ -17,9 +17,12 @@ if arguments == ["layers"] {
   exit(0)
 }
 do {
-  let perform = try await Node(arguments).start()
+  let node = try Node(arguments)
+  let perform = try await node.start()
   reply("ready")
-  while let line = readLine() { reply(try await perform(Request(line)).description) }
+  while let line = readLine() {
+    reply(line == "report" ? try await node.report() : try await perform(Request(line)).description)
+  }
   _exit(0)
 } catch {
   reply("error: \(error)")

@@ -32,7 +32,7 @@ from stores import Peer
 PARTS = [headline.PART, *plan.PARTS]
 # The options that change what a part measures.
 SELECTING = ("loads", "scenarios", "rungs", "keys", "callers", "restart_keys", "cold_actors", "commands")
-SELECTING_PROGRAMS = ("baseline", "baseline_client", "cyclades", "ladder")
+SELECTING_PROGRAMS = ("baseline", "baseline_client", "baseline_ladder", "cyclades", "ladder")
 
 
 def matching_rungs(pattern: str) -> list[str]:
@@ -89,6 +89,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--commands", type=positive(int), help="about how many commands a turn of the ladder has")
     parser.add_argument("--baseline", type=Path, metavar="PATH", help="another cyclades, for the part tables")
     parser.add_argument("--baseline-client", type=Path, metavar="PATH", help="a store-client of another build")
+    parser.add_argument("--baseline-ladder", type=Path, metavar="PATH", help="another ladder, for the part actors")
     parser.add_argument("--compare", type=Path, metavar="OLD.json", help="show what changed since an earlier run")
     parser.add_argument(
         "--output",
@@ -150,6 +151,7 @@ def setup_of(options: argparse.Namespace, scratch: Path) -> Setup:
         {name: RUNGS[name].resized(options.keys, options.callers) for names in options.rungs for name in names},
         distinct(options.scenarios),
         sorted(options.cold_actors),
+        options.baseline_ladder,
     )
 
 

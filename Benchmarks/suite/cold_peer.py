@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ladder_peers import PostgreSQL
-from servers import Failure, free_ports
+from servers import Failure
 
 
 @dataclass(frozen=True)
@@ -48,18 +48,7 @@ class ReplicatedPostgreSQL(PostgreSQL):
             f"INSERT INTO counters SELECT n, 0, repeat(lpad(n::text, 10, '0'), 100) FROM generate_series(0, {count - 1}) n;"
         )
         self._sql.ask("ALTER TABLE counters ADD PRIMARY KEY (key); VACUUM ANALYZE counters; CHECKPOINT; SELECT 1;")
-        self._roots = [self._server.process.pid]
-        for name in ("one", "two"):
-            folder = self._folder / name
-            copy = [str(self._programs / "pg_basebackup"), "--no-sync", "--checkpoint=fast", "--write-recovery-conf"]
-            subprocess.run(
-                [*copy, f"--pgdata={folder}", f"--dbname=application_name={name}"], check=True, **self._options
-            )
-            environment = {**(self._environment or {}), "PGDATA": str(folder), "PGPORT": str(free_ports(1))}
-            self._roots.append(self._serve(cleanup, environment).process.pid)
-        self._sql.ask("ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (one, two)'; SELECT pg_reload_conf()::int;")
-        quorum = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum' AND state = 'streaming';"
-        self._server.wait_until(lambda: self._sql.ask(quorum) == 2)
+        self._add_standbys(cleanup)
         (self._folder / "zipf.sql").write_text(
             f"\\set key int(exp(ln({count}) * random(0, 999999999) / 1e9) - 0.5) * 1000003 % {count}\n"
             "UPDATE counters SET value = value + 1 WHERE key = :key RETURNING value;\n"

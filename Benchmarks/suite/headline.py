@@ -54,11 +54,11 @@ def paxos(setup: Setup) -> list[Figure]:
 
 
 def actors(setup: Setup) -> list[Figure]:
-    names = ("actor-write-48", "valkey", "postgresql")
+    names = ("actor-write-48", "postgresql-standbys", "postgresql", "valkey")
     figures = ladder_part.measure(replace(setup, rungs={name: RUNGS[name] for name in names}))
-    ours, cache, database = (figure for figure in figures if figure.metric == RATE)
-    fastest = _row("Actors: writes to three replicas", ours, [cache, database])
-    return fastest + _row("Actors: the same, beside SQL", ours, [database])
+    ours, replicated, *single = (figure for figure in figures if figure.metric == RATE)
+    alike = _row("Actors: writes to three replicas", ours, [replicated])
+    return alike + _row("Actors: beside a single server", ours, single)
 
 
 def jobs(setup: Setup) -> list[Figure]:
@@ -91,4 +91,4 @@ def table(figures: list[Figure]) -> Table:
 
 def line(row: Sequence[str]) -> str:
     """With fixed widths, because a row is printed before the next is measured."""
-    return f"{row[0]:37}{row[1]:>11}  {row[2]:25}{row[3]:21}"
+    return f"{row[0]:37}{row[1]:>11}  {row[2]:38}{row[3]:21}"

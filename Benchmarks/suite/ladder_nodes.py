@@ -1,11 +1,13 @@
 """Runs rungs on the nodes of Benchmarks/ladder, and checks their replies against their final state."""
 
 import contextlib
+import json
 import tempfile
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from dialogue import Dialogue
 from rounds import cpu_seconds, settle
@@ -41,11 +43,15 @@ class Nodes:
         self, cleanup: contextlib.ExitStack, program: Path, scratch: Path, rung: Rung, env: Mapping[str, str] | None = None
     ) -> None:
         folder = cleanup.enter_context(tempfile.TemporaryDirectory(dir=scratch))
-        port = free_ports(3)
-        self._nodes = [
-            Dialogue(cleanup, program, rung.layer, rung.shards, rung.keys, node, f"{folder}/{node}", port, env=env)
-            for node in ("1" if rung.layer == "language" else "123")
-        ]
+        port = free_ports(rung.nodes)
+
+        def start(node: int) -> Dialogue:
+            words = (rung.layer, rung.shards, rung.keys, node, f"{folder}/{node}", port, rung.nodes)
+            return Dialogue(cleanup, program, *words, env=env)
+
+        self._start = start
+        self._nodes = [start(node + 1) for node in range(1 if rung.layer == "language" else rung.nodes)]
+        self._clients: list[Dialogue] = []
         # By load.
         self._filled: dict[str, int] = {}
         self._tallies: dict[str, Tally] = {}
@@ -53,17 +59,26 @@ class Nodes:
             node.receive()
 
     def pids(self) -> list[int]:
-        return [node.pid for node in self._nodes]
+        return [node.pid for node in self._nodes + self._clients]
+
+    def reports(self) -> list[Any]:
+        """The status of an app, from each node."""
+        for node in self._nodes:
+            node.send("report")
+        return [json.loads(node.receive()) for node in self._nodes]
 
     def prepare(self, rung: Rung) -> None:
         """Creates the counters that do not exist yet."""
+        if rung.from_client and not self._clients:
+            self._clients.append(self._start(0))
+            self._clients[0].receive()
         if (first := self._filled.get(rung.load, 0)) < rung.keys:
             tally = self._ask("fill", rung, [BULK_CALLERS], first_key=first)
             self._tallies[rung.load] = self._tallies.get(rung.load, Tally()) + tally
             self._filled[rung.load] = rung.keys
 
     def turn(self, rung: Rung, seconds: float) -> Turn:
-        count = len(self._nodes)
+        count = 1 if rung.from_client else len(self._nodes)
         callers = [len(range(index, rung.callers, count)) for index in range(count)]
         cpu, started = sum(map(cpu_seconds, self.pids())), time.monotonic()
         tally = self._ask(rung.action, rung, callers, deadline=started + seconds)
@@ -93,7 +108,7 @@ class Nodes:
 
     def _ask(self, action: str, rung: Rung, callers: list[int], first_key: int = 0, deadline: float = 0) -> Tally:
         """Sends a request to as many nodes as `callers` has counts."""
-        nodes = self._nodes[: len(callers)]
+        nodes = self._clients if rung.from_client else self._nodes[: len(callers)]
         for node, count in zip(nodes, callers, strict=True):
             node.send(action, rung.load, first_key, rung.keys, count, int(deadline * 1e9))
         return sum((Tally(*map(int, node.receive().split())) for node in nodes), Tally())

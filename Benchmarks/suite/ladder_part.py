@@ -6,9 +6,9 @@ import os
 import tables
 from figures import CPU, RATE, Figure, Target, number, summary
 from ladder_nodes import Nodes
-from ladder_peers import Database, PostgreSQL, Valkey
+from ladder_peers import Database, PostgreSQL, PostgreSQLWithStandbys, Valkey
 from rounds import Setup, output_of, settle
-from rungs import KEYS, MILLION, POSTGRESQL, RUNGS, VALKEY, Rung, Turn
+from rungs import KEYS, MILLION, POSTGRESQL, RUNGS, STANDBYS, VALKEY, Rung, Turn
 from servers import Failure, note
 
 PART = "ladder"
@@ -32,7 +32,7 @@ System = Nodes | Database
 
 
 def _available(setup: Setup) -> dict[str, Rung]:
-    layers = [*output_of(setup.ladder, "layers").split(), POSTGRESQL, VALKEY]
+    layers = [*output_of(setup.ladder, "layers").split(), POSTGRESQL, STANDBYS, VALKEY]
     rungs = {name: rung for name, rung in setup.rungs.items() if rung.layer in layers}
     for name in setup.rungs.keys() - rungs.keys():
         note(f"  skipping {name}, which needs the trait Macros; `make bench ARGS=replicated-macro` builds with it")
@@ -49,6 +49,8 @@ def _start(cleanup: contextlib.ExitStack, setup: Setup, rungs: dict[str, Rung]) 
     for name, rung in rungs.items():
         if rung.layer == POSTGRESQL:
             systems[name] = PostgreSQL(cleanup, setup.scratch)
+        elif rung.layer == STANDBYS:
+            systems[name] = PostgreSQLWithStandbys(cleanup, setup.scratch)
         elif rung.layer == VALKEY:
             systems[name] = Valkey(cleanup, setup.peer, setup.scratch)
         else:

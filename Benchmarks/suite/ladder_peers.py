@@ -166,6 +166,7 @@ class PostgreSQL(Database):
         self._options = options
         self._settings = ["--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--fsync=on", *settings]
         self._server = self._serve(cleanup, self._environment)
+        self._roots = [self._server.process.pid]
         self._sql = Dialogue(cleanup, self._programs / "psql", "-AXqt", "--set=ON_ERROR_STOP=1", env=self._environment)
         self._first_transaction = 0
 
@@ -184,9 +185,23 @@ class PostgreSQL(Database):
             return Path(initdb).resolve().parent
         raise Failure("PostgreSQL is not installed; run `.ci/setup postgresql`")
 
+    def _add_standbys(self, cleanup: contextlib.ExitStack) -> None:
+        """Starts two, of which one must have synced each commit."""
+        for name in ("one", "two"):
+            folder = self._folder / name
+            copy = [str(self._programs / "pg_basebackup"), "--no-sync", "--checkpoint=fast", "--write-recovery-conf"]
+            subprocess.run(
+                [*copy, f"--pgdata={folder}", f"--dbname=application_name={name}"], check=True, **self._options
+            )
+            environment = {**(self._environment or {}), "PGDATA": str(folder), "PGPORT": str(free_ports(1))}
+            self._roots.append(self._serve(cleanup, environment).process.pid)
+        self._sql.ask("ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (one, two)'; SELECT pg_reload_conf()::int;")
+        quorum = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum' AND state = 'streaming';"
+        self._server.wait_until(lambda: self._sql.ask(quorum) == 2)
+
     def pids(self) -> list[int]:
-        pid = self._server.process.pid
-        return [pid, *map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
+        children = (Path(f"/proc/{pid}/task/{pid}/children").read_text().split() for pid in self._roots)
+        return [*self._roots, *(int(pid) for pids in children for pid in pids)]
 
     def prepare(self, rung: Rung) -> None:
         # With room in each page, an update leaves the index alone.
@@ -207,3 +222,12 @@ class PostgreSQL(Database):
 
     def _sum_of_counters(self) -> int:
         return int(self._sql.ask("SELECT sum(value) FROM counters;"))
+
+
+class PostgreSQLWithStandbys(PostgreSQL):
+    """Commits at a quorum of three, as Cyclades does."""
+
+    def __init__(self, cleanup: contextlib.ExitStack, scratch: Path) -> None:
+        super().__init__(cleanup, scratch)
+        self._add_standbys(cleanup)
+        self.name += ", two standbys"

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+import actors_part
 import backup_part
 import cold_part
 import headline
@@ -66,6 +67,13 @@ PARTS = {
         _built("ladder", has_macro=True),
         f"{REDIS} postgresql",
         "One update at each layer, on three durable nodes; CPU time includes the callers.",
+    ),
+    "actors": Step(
+        actors_part.measure,
+        400,
+        _built("ladder"),
+        "postgresql sockets",
+        "Calls to 100,000 actors with default options, on three nodes; CPU time includes the callers.",
     ),
     "typed": Step(
         swift_jobs_part.measure,
@@ -158,7 +166,18 @@ PARTS = {
 STEPS = HEADLINE | PARTS
 # The parts that print a table of their own.
 MARKDOWN = {part.PART: part.markdown for part in (ladder_part, tables_part, swift_jobs_part)}
-_JUDGED = (store_parts, scaling_part, swift_parts, swift_jobs_part, ladder_part, tables_part, backup_part, cold_part, queries_part)
+_JUDGED = (
+    store_parts,
+    scaling_part,
+    swift_parts,
+    swift_jobs_part,
+    ladder_part,
+    actors_part,
+    tables_part,
+    backup_part,
+    cold_part,
+    queries_part,
+)
 
 
 def chosen(parts: Sequence[str]) -> list[str]:

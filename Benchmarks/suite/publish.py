@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
 
+import actors_part
 import cold_part
 import headline
 import plan
@@ -134,6 +135,14 @@ def _queries(run: Run) -> str:
     return tables.markdown([["What", "Unit", "Measured"], *rows])
 
 
+def _actors(run: Run) -> str:
+    figures = [f for f in _select(run, "actors") if f.system == actors_part.OURS and f.metric != actors_part.CPU_RATIO]
+    loads = [figure for figure in figures if any((f.workload, f.metric) == (figure.workload, RATE) for f in figures)]
+    others = [[figure.workload.capitalize(), figure.metric, _cell(figure)] for figure in figures if figure not in loads]
+    costs = _grid("", loads, lambda figure: figure.workload.capitalize(), lambda figure: _heading(figure.metric))
+    return f"{tables.markdown(costs)}\n{tables.markdown([['What', 'Unit', 'Measured'], *others])}"
+
+
 BLOCKS: dict[str, Callable[[Run], str]] = {
     "machine": _machine,
     "headline": lambda run: tables.markdown(headline.table(run.figures)),
@@ -153,6 +162,7 @@ BLOCKS: dict[str, Callable[[Run], str]] = {
         lambda figure: f"`{figure.system}`",
     ),
     "backup": lambda run: _by_metric(_select(run, "backup"), lambda figure: figure.workload),
+    "actors": _actors,
     "queries": _queries,
     "cold": _cold,
     "cold-peer": lambda run: _by_metric(

@@ -11,7 +11,7 @@ from servers import note
 PART = "queries"
 SMALL, LARGE = 100_000, 1_000_000
 LOOKUPS, WRITES, WRITTEN_ACTORS = 3_000, 100_000, 20_000
-# A third of them lose their leader.
+# All lose their leader.
 WATCHERS = 3_000
 
 LOOKUP = f"lookup among {LARGE:,} actors, over one among {SMALL:,}"
@@ -70,24 +70,24 @@ def _watches(setup: Setup, cluster: Cluster) -> Figure:
     cluster.ask("watch", WATCHERS)
     seconds = []
     for turn in range(setup.rounds):
-        victim = 2 + turn % 2
+        # The first node has the watchers. If it has taken over, the preferred leader soon returns.
+        while (victim := int(cluster.ask("status")["leader"])) <= 1:
+            time.sleep(0.5)
         started = time.monotonic()
         cluster.kill(victim)
         cluster.ask("publish", turn + 1)
         seconds.append(time.monotonic() - started)
         cluster.start(victim)
-        while cluster.ask("status")["fewestLed"] < 8:
-            time.sleep(0.5)
     return summary(PART, WATCHED, "Cyclades", SECONDS, seconds)
 
 
 def measure(setup: Setup) -> list[Figure]:
     with contextlib.ExitStack() as cleanup:
-        cluster = _cluster(cleanup, setup)
         note("  writes")
-        figures = _writes(setup, cluster)
+        figures = _writes(setup, _cluster(cleanup, setup))
+    with contextlib.ExitStack() as cleanup:
         note("  watches")
-        figures.append(_watches(setup, cluster))
+        figures.append(_watches(setup, _cluster(cleanup, setup)))
     note("  lookups")
     return figures + _lookups(setup)
 

@@ -39,6 +39,8 @@ class Setup:
     scenarios: Sequence[str] = ()
     # The sizes of the part `cold`.
     cold_actors: Sequence[int] = ()
+    # The ladder of another build, for the part `actors`.
+    baseline_ladder: Path | None = None
 
 
 @dataclass(frozen=True)

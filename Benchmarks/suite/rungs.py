@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 KEYS, CALLERS = 100_000, 510
 # Beside PostgreSQL, which has a process for each caller.
 FEW_CALLERS = 48
-POSTGRESQL, VALKEY = "postgresql", "valkey"
+POSTGRESQL, STANDBYS, VALKEY = "postgresql", "standbys", "valkey"
 
 
 @dataclass(frozen=True)
@@ -22,10 +22,13 @@ class Rung:
     callers: int = CALLERS
     # Lengthens the turns of a load that is slow to start and to drain.
     stretch: int = 1
+    nodes: int = 3
+    # Whether the callers are in a process of their own, which connects to the nodes.
+    from_client: bool = False
 
     @property
     def is_peer(self) -> bool:
-        return self.layer in (POSTGRESQL, VALKEY)
+        return self.layer in (POSTGRESQL, STANDBYS, VALKEY)
 
     def resized(self, keys: int, callers: int) -> "Rung":
         """Replaces the common sizes, and keeps those that the title names."""
@@ -70,6 +73,7 @@ RUNGS = {
     "cart-500kb": _carts("500 KB, `DurableDictionary`", "cart:40000"),
     "cart-500kb-plain": _carts("500 KB, `Dictionary`", "plain:40000"),
     "actor-write-48": Rung("Actors, 48 callers, random keys", "actors", callers=FEW_CALLERS),
+    "postgresql-standbys": Rung("48 callers, random keys", STANDBYS, callers=FEW_CALLERS),
     "postgresql": Rung("48 callers, random keys", POSTGRESQL, callers=FEW_CALLERS),
     "valkey": Rung("48 callers, random keys", VALKEY, callers=FEW_CALLERS),
     "hot-write-48": Rung("Actors, 48 callers, one key", "actors", load="hot", keys=1, callers=FEW_CALLERS),
