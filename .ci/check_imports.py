@@ -12,7 +12,7 @@ from pathlib import Path
 from manifest import Manifest, Target
 
 # Modules that come with the toolchain and need no declaration.
-TOOLCHAIN = {"Darwin", "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Distributed", "Synchronization", "Testing"}
+TOOLCHAIN = {"Darwin", "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Distributed", "Swift", "Synchronization", "Testing"}
 # The examples are checked in their own package.
 EXTRAS = "benchmarks checks medium-tests slow-tests"
 
@@ -39,7 +39,7 @@ def headers(target: Target) -> set[str]:
     """What other C targets include to use this one."""
     if target.kind == "system":
         # A shim may also include headers of the C library, which need no declaration.
-        return includes(target) - {"locale.h"}
+        return includes(target) - {"dlfcn.h", "locale.h", "stdbool.h"}
     return {header.name for header in target.folder.glob("include/*.h")}
 
 

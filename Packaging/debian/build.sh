@@ -44,6 +44,7 @@ END
 touch debian/control
 libraries=$(dpkg-shlibdeps --warnings=0 -O cyclades/usr/bin/cyclades cyclades/usr/libexec/swift/swift-backtrace)
 package cyclades-dbgsym debug "cyclades (= $version)" "debug information for cyclades"
-package cyclades database "${libraries#*=}, passwd, tzdata" "replicated Redis-compatible store and MapReduce engine
+# libarchive and libcurl are loaded on first use, which dpkg-shlibdeps does not see.
+package cyclades database "${libraries#*=}, libarchive13, libcurl4, passwd, tzdata" "replicated Redis-compatible store and MapReduce engine
  Cyclades replicates its data with Paxos, so acknowledged writes survive the loss
  of a node. This package has the server and its command-line tools."

@@ -19,7 +19,12 @@
     init(_ format: FileKind.ArchiveFormat, _ source: any InputStream, byteCount: Int, name: String)
       throws
     {
-      guard let raw = unsafe archive_read_new() else { throw outOfMemory(4096) }
+      guard unsafe cyc_archive_library() != nil else {
+        throw MapReduceError(
+          .input, "cannot read input '\(name)' without \(CYC_ARCHIVE_LIBRARY); install libarchive13"
+        )
+      }
+      guard let raw = unsafe cyc_archive_read_new() else { throw outOfMemory(4096) }
       unsafe self.raw = raw
       self.format = format
       self.source = source
@@ -27,34 +32,34 @@
       self.name = name
       switch format {
       case .zip:
-        unsafe archive_read_support_format_zip_seekable(raw)
-        unsafe archive_read_set_seek_callback(raw) { _, context, distance, origin in
+        unsafe cyc_archive_read_support_format_zip_seekable(raw)
+        unsafe cyc_archive_read_set_seek_callback(raw) { _, context, distance, origin in
           unsafe ArchiveReader.reader(context).seek(Int(distance), from: origin)
         }
       case .tar:
-        unsafe archive_read_support_format_tar(raw)
+        unsafe cyc_archive_read_support_format_tar(raw)
         // This reads to the end, and so to the checksum of any compression around it.
-        unsafe archive_read_set_options(raw, "tar:read_concatenated_archives")
-      case .xz: unsafe archive_read_support_filter_xz(raw)
+        unsafe cyc_archive_read_set_options(raw, "tar:read_concatenated_archives")
+      case .xz: unsafe cyc_archive_read_support_filter_xz(raw)
       }
       if !hasNames {
-        unsafe archive_read_support_format_raw(raw)
-        unsafe archive_read_support_format_empty(raw)
+        unsafe cyc_archive_read_support_format_raw(raw)
+        unsafe cyc_archive_read_support_format_empty(raw)
       }
-      unsafe archive_read_set_read_callback(raw) { _, context, start in
+      unsafe cyc_archive_read_set_read_callback(raw) { _, context, start in
         let reader = unsafe ArchiveReader.reader(context)
         unsafe start?.pointee = UnsafeRawPointer(reader.buffer)
         return reader.fill()
       }
-      unsafe archive_read_set_callback_data(raw, Unmanaged.passUnretained(self).toOpaque())
+      unsafe cyc_archive_read_set_callback_data(raw, Unmanaged.passUnretained(self).toOpaque())
       // Without a filter, the raw format would pass a damaged header through.
-      guard unsafe archive_read_open1(raw) == ARCHIVE_OK,
-        unsafe hasNames || archive_filter_count(raw) > 1
+      guard unsafe cyc_archive_read_open1(raw) == ARCHIVE_OK,
+        unsafe hasNames || cyc_archive_filter_count(raw) > 1
       else { throw error }
     }
 
     deinit {
-      unsafe archive_read_free(raw)
+      unsafe cyc_archive_read_free(raw)
       unsafe buffer.deallocate()
     }
 
@@ -82,7 +87,7 @@
     }
 
     private var error: any Error {
-      let reason = unsafe archive_error_string(raw).map { unsafe String(cString: $0) }
+      let reason = unsafe cyc_archive_error_string(raw).map { unsafe String(cString: $0) }
       return failure
         ?? MapReduceError(
           .input,
@@ -99,20 +104,21 @@
         if result == ARCHIVE_EOF { return nil }
         guard result == ARCHIVE_OK || result == ARCHIVE_WARN else { throw error }
         guard hasNames else { return "" }
-        let path = unsafe archive_entry_pathname(entry).map { unsafe String(cString: $0) } ?? "?"
-        let isLink = unsafe archive_entry_hardlink(entry) != nil
-        guard !isLink, unsafe archive_entry_is_encrypted(entry) == 0 else {
+        let path =
+          unsafe cyc_archive_entry_pathname(entry).map { unsafe String(cString: $0) } ?? "?"
+        let isLink = unsafe cyc_archive_entry_hardlink(entry) != nil
+        guard !isLink, unsafe cyc_archive_entry_is_encrypted(entry) == 0 else {
           throw MapReduceError(
             .input,
             "'\(path)' in input '\(name)' is \(isLink ? "a hard link" : "encrypted"); unpack the "
               + "archive first")
         }
-        if unsafe archive_entry_filetype(entry) == S_IFREG { return path }
+        if unsafe cyc_archive_entry_filetype(entry) == S_IFREG { return path }
       }
     }
 
     func read(into start: UnsafeMutableRawPointer, count: Int, at _: Int) throws -> Int {
-      let found = unsafe archive_read_data(raw, start, count)
+      let found = unsafe cyc_archive_read_data(raw, start, count)
       guard found >= 0, failure == nil else { throw error }
       return found
     }

@@ -13,6 +13,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
 import unittest
 from pathlib import Path
@@ -273,12 +274,12 @@ class EngineTest(JobTest):
         self.assertEqual(len(folders), 3)
         for folder in [*folders, "/lib"]:
             self.env["LD_LIBRARY_PATH"] = str(folder)
-            self.assertRegex(
-                self.run_program("ldd", CYCLADES), f"libcurl.so.4 => (/usr)?{folder}/"
-            )
-            self.job(
-                "wordcount --input s3://data/c++ --output s3://data/x+y --overwrite"
-            )
+            with tempfile.TemporaryDirectory() as logs:
+                self.env |= {"LD_DEBUG": "libs", "LD_DEBUG_OUTPUT": f"{logs}/loader"}
+                self.job("wordcount --input s3://data/c++ --output s3://data/x+y --overwrite")
+                del self.env["LD_DEBUG"]
+                loaded = "".join(log.read_text() for log in Path(logs).iterdir())
+            self.assertRegex(loaded, f"calling init: (/usr)?{folder}/.*libcurl.so.4")
             self.assertEqual(list(self.objects("x+y/part-").values()), [b"a\t1010\n"])
 
     def store(self, name):

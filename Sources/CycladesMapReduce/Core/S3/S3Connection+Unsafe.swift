@@ -52,17 +52,18 @@ final class S3Response {
 #if S3
   /// Sends signed requests with libcurl, and keeps the connection between them.
   @safe final class S3Connection {
-    private static let isInitialized = curl_global_init(Int(CURL_GLOBAL_SSL)) == CURLE_OK
+    private static let isInitialized = cyc_curl_start()
     private let curl: UnsafeMutableRawPointer
 
     init() throws {
-      guard Self.isInitialized, let curl = unsafe curl_easy_init() else {
-        throw MapReduceError(.input, "cannot initialise libcurl")
+      guard Self.isInitialized, let curl = unsafe cyc_curl_create() else {
+        throw MapReduceError(
+          .input, "cannot load \(CYC_CURL_LIBRARY), which S3 needs; install libcurl4")
       }
       unsafe self.curl = curl
     }
 
-    deinit { unsafe curl_easy_cleanup(curl) }
+    deinit { unsafe cyc_curl_destroy(curl) }
 
     private func set(_ option: CURLoption, _ text: String) {
       _ = unsafe cyc_curl_set_pointer(curl, option, text)
@@ -72,7 +73,7 @@ final class S3Response {
     }
 
     func send(_ request: S3Request, _ settings: S3Settings) -> S3Response {
-      unsafe curl_easy_reset(curl)
+      unsafe cyc_curl_reset(curl)
       let query = request.query.isEmpty ? "" : "?\(request.query)"
       set(CURLOPT_URL, "\(request.scheme)://\(request.host)\(request.path)\(query)")
       set(CURLOPT_PATH_AS_IS, 1)
@@ -85,10 +86,10 @@ final class S3Response {
       set(CURLOPT_BUFFERSIZE, 256 << 10)
 
       var list: UnsafeMutablePointer<curl_slist>?
-      for line in request.signedHeaders(settings) { unsafe list = curl_slist_append(list, line) }
+      for line in request.signedHeaders(settings) { unsafe list = cyc_curl_append(list, line) }
       // Unsigned, because Google's front end changes this header before the signature is checked.
-      if request.acceptsGzip { unsafe list = curl_slist_append(list, "Accept-Encoding: gzip") }
-      defer { unsafe curl_slist_free_all(list) }
+      if request.acceptsGzip { unsafe list = cyc_curl_append(list, "Accept-Encoding: gzip") }
+      defer { unsafe cyc_curl_free_list(list) }
       _ = unsafe cyc_curl_set_pointer(curl, CURLOPT_HTTPHEADER, list)
 
       let response = S3Response()
@@ -102,13 +103,13 @@ final class S3Response {
           _ = unsafe cyc_curl_set_pointer(
             curl, CURLOPT_POSTFIELDS, bytes.baseAddress ?? UnsafeRawPointer(curl))
         }
-        return unsafe curl_easy_perform(curl)
+        return unsafe cyc_curl_perform(curl)
       }
       if result == CURLE_OK {
         response.status = unsafe cyc_curl_status(curl)
       } else {
         response.failure = unsafe String(
-          cString: curl_easy_strerror(
+          cString: cyc_curl_reason(
             result == CURLE_ABORTED_BY_CALLBACK ? CURLE_OPERATION_TIMEDOUT : result))
       }
       return response
