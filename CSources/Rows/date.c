@@ -207,18 +207,41 @@ static inline int two_digits(const uint8_t *at) {
   return is_digit(at[0]) && is_digit(at[1]) ? (at[0] - '0') * 10 + (at[1] - '0') : -1;
 }
 
-// The fast path takes a valid YYYY-MM-DD, except for a leap day.
+// Adds THH:MM:SS, with any fraction and Z, to a day. A blank may stand for the T.
+static inline bool plain_time(const uint8_t *at, const uint8_t *end, cyc_date *date) {
+  if (end - at < 9 || (at[0] != ' ' && at[0] != 'T') || at[3] != ':' || at[6] != ':') return false;
+  const unsigned hour = two_digits(at + 1), minute = two_digits(at + 4);
+  const unsigned second = two_digits(at + 7);
+  if (hour > 23 || minute > 59 || second > 59) return false;
+  date->seconds += 3600 * hour + 60 * minute + second;
+  date->precision = CYC_DATE_SECOND;
+  date->has_t = at[0] == 'T';
+  if (end[-1] == 'Z') {
+    date->zone = CYC_ZONE_Z;
+    end--;
+  }
+  if (at + 9 == end) return true;
+  parser p = {.at = at + 9, .end = end};
+  if (!take(&p, '.') || !fraction(&p)) return false;
+  date->nanoseconds = p.date.nanoseconds;
+  date->decimals = p.date.decimals;
+  return p.at == end;
+}
+
+// The fast path takes a valid YYYY-MM-DD, except for a leap day, and the commonest times.
 cyc_date cyc_date_parse(cyc_cell cell, uint8_t order) {
   static const uint8_t lengths[12] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
   const uint8_t *at = cell.bytes;
-  if (cell.length != 10 || at[4] != '-' || at[7] != '-') return any_form(cell, order);
+  if (cell.length < 10 || at[4] != '-' || at[7] != '-') return any_form(cell, order);
   int century = two_digits(at), year = two_digits(at + 2);
   int month = two_digits(at + 5), day = two_digits(at + 8);
   if (century < 0 || year < 0 || month < 1 || month > 12 || day < 1 || day > lengths[month - 1]) {
     return any_form(cell, order);
   }
   int64_t days = first_day(100 * century + year, month) + day - 1;
-  return (cyc_date){.seconds = 86400 * days, .precision = CYC_DATE_DAY, .status = CYC_DATE_VALID};
+  cyc_date date = {.seconds = 86400 * days, .precision = CYC_DATE_DAY, .status = CYC_DATE_VALID};
+  if (cell.length == 10 || plain_time(at + 10, at + cell.length, &date)) return date;
+  return any_form(cell, order);
 }
 
 // `unit` is 'r' for seconds since 2001, a digit for the decimal places of a unit since 1970, or 0.
