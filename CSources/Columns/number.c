@@ -34,20 +34,6 @@ number cyc_number_read(const char *text) {
   return n;
 }
 
-// Writes eight bytes, without a branch on the number of digits.
-INLINE char *write_small(uint32_t value, char *out) {
-  const uint64_t fours = value / 10000 | (uint64_t)(value % 10000) << 32;
-  const uint64_t hundreds = (fours * 10486) >> 20 & 0x7F0000007F;
-  const uint64_t pairs = hundreds | (fours - 100 * hundreds) << 16;
-  const uint64_t tens = (pairs * 103) >> 10 & 0x000F000F000F000F;
-  const uint64_t digits = tens | (pairs - 10 * tens) << 8;
-  const uint32_t zeros = (uint32_t)__builtin_ctzll(digits | 1ull << 56) / 8;
-  const uint64_t text = (digits + '0' * ONES) >> 8 * zeros;
-  memcpy(out, &text, 8);
-  out[8 - zeros] = 0;
-  return out + 8 - zeros;
-}
-
 char *cyc_number_write(number n, char *out) {
   if (n.scale == 0 && (unsigned_wide)n.value < E9 / 10) return write_small((uint32_t)n.value, out);
   if (n.scale == BIG) return stpcpy(out, big_text(n));
@@ -143,4 +129,29 @@ number cyc_float_number(double value, bool is_single, char *room) {
   memset(end, '0', (size_t)-digits.scale);
   end[-digits.scale] = 0;
   return cyc_number_read(room);
+}
+
+INLINE number imported(cyc_exact n) {
+  return (number){(wide)((unsigned_wide)n.high << 64 | n.low), n.scale};
+}
+
+INLINE cyc_exact exported(number n) {
+  return (cyc_exact){(uint64_t)n.value, (int64_t)(n.value >> 64), n.scale};
+}
+
+cyc_exact cyc_exact_power(int32_t exponent) { return exported((number){cyc_powers[exponent], 0}); }
+
+bool cyc_exact_calculate(uint8_t operation, cyc_exact a, cyc_exact b, cyc_exact *result) {
+  number n;
+  if (!try_arithmetic(operation, imported(a), imported(b), &n)) return false;
+  *result = exported(n);
+  return true;
+}
+
+int32_t cyc_exact_compare(cyc_exact a, cyc_exact b) {
+  return compare_numbers(imported(a), imported(b));
+}
+
+size_t cyc_exact_write(cyc_exact n, uint8_t *out) {
+  return (size_t)(cyc_number_write(imported(n), (char *)out) - (char *)out);
 }

@@ -83,3 +83,22 @@ number cyc_get_number_key(const uint8_t **at, char *room) {
   *out = 0;
   return cyc_number_read(room);
 }
+
+size_t cyc_number_key_write(const char *digits, void *out) {
+  return (size_t)(cyc_put_number_key(out, cyc_number_read(digits)) - (uint8_t *)out);
+}
+
+size_t cyc_number_key_read(const void *key, size_t length, char *digits) {
+  const uint8_t *const bytes = key, *at = key;
+  if (length == 0) return 0;
+  const uint8_t sign = *bytes < ZERO ? 0xFF : 0, head = *bytes ^ sign;
+  strcpy(digits, "0");
+  if (head == ZERO) return 1;
+  size_t last = head == TINY || head == VAST ? 3 : 1;
+  if (head >= INFINITE || last >= length) return 0;
+  if (last == 3 && abs(((bytes[1] ^ sign) << 8 | (bytes[2] ^ sign)) - 0x8000) > 250) return 0;
+  while (last < length && (bytes[last] ^ sign) & 1) last++;
+  if (last == length || last > 100) return 0;
+  cyc_get_number_key(&at, digits);
+  return last + 1;
+}

@@ -18,6 +18,20 @@ INLINE int digit_count(unsigned_wide value) {
   return least + (value >= (unsigned_wide)cyc_powers[least]);
 }
 
+// Writes eight bytes, without a branch on the number of digits.
+INLINE char *write_small(uint32_t value, char *out) {
+  const uint64_t fours = value / 10000 | (uint64_t)(value % 10000) << 32;
+  const uint64_t hundreds = (fours * 10486) >> 20 & 0x7F0000007F;
+  const uint64_t pairs = hundreds | (fours - 100 * hundreds) << 16;
+  const uint64_t tens = (pairs * 103) >> 10 & 0x000F000F000F000F;
+  const uint64_t digits = tens | (pairs - 10 * tens) << 8;
+  const uint32_t zeros = (uint32_t)__builtin_ctzll(digits | 1ull << 56) / 8;
+  const uint64_t text = (digits + '0' * ONES) >> 8 * zeros;
+  memcpy(out, &text, 8);
+  out[8 - zeros] = 0;
+  return out + 8 - zeros;
+}
+
 INLINE uint8_t *put_varint(uint8_t *out, uint64_t value) {
   for (; value >= 0x80; value >>= 7) *out++ = (uint8_t)(value | 0x80);
   *out++ = (uint8_t)value;

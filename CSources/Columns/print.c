@@ -83,6 +83,22 @@ static char *print_value(const cyc_column *column, uint32_t row, cyc_type type, 
   return out;
 }
 
+// Integers without nulls are the commonest column, and most are short.
+static cyc_column print_integers(cyc_batch *batch, const wide *values) {
+  const uint32_t count = batch->count;
+  cyc_column column = new_bytes(batch, 48 * (size_t)count);
+  column.literals = memset(PER_ROW(batch, uint8_t), 1, count);
+  char *const start = column.values, *out = start;
+  int32_t *const ends = column.offsets + 1;
+  for (uint32_t row = 0; row < count; row++) {
+    const wide value = values[row];
+    out = LIKELY((unsigned_wide)value < 100000000) ? write_small((uint32_t)value, out)
+                                                   : cyc_number_write((number){value, 0}, out);
+    ends[row] = (int32_t)(out - start);
+  }
+  return column;
+}
+
 cyc_column cyc_print(cyc_batch *batch, cyc_column source, cyc_type type, cyc_zone *zone) {
   if (source.layout == CYC_BYTES && !(type.kind == CYC_TYPE_BINARY && source.has_invalid)) {
     if (type.kind == CYC_TYPE_NESTED || type.kind == CYC_TYPE_DECIMAL) {
@@ -90,6 +106,10 @@ cyc_column cyc_print(cyc_batch *batch, cyc_column source, cyc_type type, cyc_zon
       source.literals = memset(cyc_batch_allocate(batch, count), 1, count);
     }
     return source;
+  }
+  if ((type.kind == CYC_TYPE_INTEGER || type.kind == CYC_TYPE_UNSIGNED)
+    && source.layout == CYC_EXACT && !source.validity && !source.scales && source.scale == 0) {
+    return print_integers(batch, source.values);
   }
   size_t bytes = source.layout == CYC_BYTES ? 4 * cyc_column_bytes(batch, &source)
     : source.layout == CYC_EXACT            ? cyc_number_bytes(batch, &source)

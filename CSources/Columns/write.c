@@ -3,9 +3,9 @@
 
 INLINE bool is_blank(uint8_t byte) { return byte == ' ' || byte == '\t'; }
 
-static uint8_t *put_json_string(uint8_t *out, cyc_cell cell) {
+static uint8_t *put_json_string(uint8_t *out, cyc_cell cell, bool is_short) {
   *out++ = '"';
-  out = cyc_json_escape(out, cell.bytes, cell.length, false);
+  out = cyc_json_escape(out, cell.bytes, cell.length, is_short);
   *out++ = '"';
   return out;
 }
@@ -51,7 +51,7 @@ static bool needs_quotes(const cyc_cell_format *format, cyc_cell cell) {
 
 static uint8_t *put_cell(uint8_t *out, const cyc_cell_format *format, cyc_cell cell) {
   if (format->separator == 0) {
-    if (!(cell.flags & CYC_CELL_JSON)) return put_json_string(out, cell);
+    if (!(cell.flags & CYC_CELL_JSON)) return put_json_string(out, cell, format->is_short);
     if (cell.length == 0) return mempcpy(out, "null", 4);
     return mempcpy(out, cell.bytes, cell.length);
   }

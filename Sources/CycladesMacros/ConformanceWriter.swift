@@ -5,7 +5,6 @@
   /// or `CodingKeys` in one must be a redeclaration, not a silent difference between two encodings.
   /// Methods from a protocol extension are no redeclaration, so these defer to them; see `CodingProbe`.
   struct ConformanceWriter {
-    private(set) var protocols = ["FastCodable"]
     private var others: [String] = []
     /// The lines of the four bodies.
     private var fastEncode: [String] = []
@@ -79,16 +78,7 @@
     }
 
     private mutating func writeStruct(_ record: Record) {
-      protocols.append("FieldDecodable")
-      let names = record.fields.map(\.key.debugDescription).joined(separator: ", ")
-      let reads = record.fields.enumerated().map {
-        "\($1.variable) = try fields.decode(\($1.type), at: \($0))"
-      }
-      others =
-        record.keyDeclaration + [
-          "public static var fieldNames: [Swift.String] { [\(names)] }",
-          block("public init(decodingFields fields: some FieldDecoder) throws", reads),
-        ]
+      others = record.keyDeclaration
       fastEncode = record.fastEncoding
       fastDecode = record.fastDecoding(declaring: "")
       encode = record.encoding(in: "encoder.container(keyedBy: CodingKeys.self)")

@@ -14,8 +14,8 @@
       in context: some MacroExpansionContext
     ) throws -> [ExtensionDeclSyntax] {
       let writer = ConformanceWriter(try Shape(declaration))
-      let added = writer.protocols.filter(missing.map(\.baseName).contains).joined(separator: ", ")
-      let head = "extension \(type.trimmed)\(added.isEmpty ? "" : ": ")\(added)"
+      let added = missing.contains { $0.baseName == "FastCodable" } ? ": FastCodable" : ""
+      let head = "extension \(type.trimmed)\(added)"
       let body = declaration.is(EnumDeclSyntax.self) ? "" : writer.members.joined(separator: "\n\n")
       return [try ExtensionDeclSyntax("\(raw: head) {\n\(raw: body)\n}")]
     }

@@ -152,6 +152,27 @@ void cyc_find_misordered(cyc_batch *batch, cyc_column a, cyc_column b);
 // '+', '-' or '*' of exact columns. A result with too many digits is irregular.
 cyc_column cyc_calculate(cyc_batch *batch, uint8_t operation, cyc_column a, cyc_column b);
 
+// One exact number, in a form that Swift can import: (high * 2^64 + low) / 10^scale.
+typedef struct {
+  uint64_t low;
+  int64_t high;
+  int32_t scale;
+} cyc_exact;
+
+cyc_exact cyc_exact_power(int32_t exponent);
+// '+', '-' or '*'. False if the result needs more than 128 bits.
+bool cyc_exact_calculate(uint8_t operation, cyc_exact a, cyc_exact b, cyc_exact *result);
+int32_t cyc_exact_compare(cyc_exact a, cyc_exact b);
+// Writes plain digits and a zero byte, and returns the number of the digits' bytes.
+size_t cyc_exact_write(cyc_exact n, uint8_t *out);
+
+// Room for the digits of a single key.
+#define CYC_KEY_DIGITS 512
+// Writes plain digits as a key of CYC_PACK_NUMBER_KEY, and returns its length.
+size_t cyc_number_key_write(const char *digits, void *out);
+// The reverse, from the start of `length` bytes. Returns 0 if they do not begin with such a key.
+size_t cyc_number_key_read(const void *key, size_t length, char *digits);
+
 // ---------------------------------------------------------------------------------------------
 // Packed rows, which the shuffle carries. Keys compare by their bytes as their values do, and
 // no field is a prefix of another.
@@ -247,6 +268,7 @@ typedef struct {
   bool is_doubtful;  // whether to quote 1.200
   bool quotes_empty; // whether empty text is "", unlike null
   bool quotes_words; // whether NA and the other default words for a missing value are text
+  bool is_short;     // whether JSON has \n in the place of \u000a, as JSONEncoder writes it
   // If set, text that a spreadsheet would take for a formula is escaped, unless it is a number.
   bool (*is_number)(const uint8_t *text, uint32_t length);
   const uint8_t *prefix; // what precedes the cell, with slack

@@ -188,13 +188,15 @@ extension JobProgress {
     workers = try reader.readCount()
     workersLost = try reader.readCount()
     jobsAhead = try reader.readCount()
+    // A node of 0.5.0 does not send it.
+    rowsDone = reader.remainingCount > 0 ? try reader.readCount() : 0
   }
 
   var payload: [UInt8] {
     var writer = PayloadWriter()
     for figure in [
       mapsDone, maps, reducesDone, reduces, inputBytesDone, inputBytes, workers, workersLost,
-      jobsAhead,
+      jobsAhead, rowsDone,
     ] { writer.put(figure) }
     return writer.bytes
   }

@@ -63,7 +63,25 @@ struct ResultColumn {
 
   func flush(into output: inout ReduceOutput) throws {
     guard unsafe rows.pointee.count > 0, let writer = output.rows else { return }
-    let values = try unsafe takeColumns(areText: !writer.omitsKeys)
+    unpack()
+    try write({ fields[$0] }, with: writer, into: &output)
+  }
+
+  /// Writes rows that are already columns, one for each field.
+  func write(
+    _ given: [Column], rowCount: Int, with writer: RowWriter, into output: inout ReduceOutput
+  ) throws {
+    batch.reset()
+    batch.count = rowCount
+    try write({ given[$0] }, with: writer, into: &output)
+  }
+
+  private func write(
+    _ field: (Int) -> Column, with writer: RowWriter, into output: inout ReduceOutput
+  ) throws {
+    let values = try unsafe columns.map {
+      try unsafe finish(field($0.field), $0, isText: !writer.omitsKeys).raw
+    }
     if writer.omitsKeys {
       try unsafe output.part.write(values, rows: batch.count)
     } else {
@@ -76,14 +94,18 @@ struct ResultColumn {
 
   /// Moves the rows into `batch`, and returns its columns.
   func takeColumns(areText: Bool) throws -> [cyc_column] {
+    unpack()
+    return try unsafe columns.map { try unsafe finish(fields[$0.field], $0, isText: areText).raw }
+  }
+
+  private func unpack() {
     unsafe cyc_unpack(batch.raw, rows, fields.raw)
     unsafe rows.pointee.count = 0
     unsafe rows.pointee.packed.length = 0
-    return try unsafe columns.map { try unsafe finish($0, isText: areText).raw }
   }
 
-  private func finish(_ result: ResultColumn, isText: Bool) throws -> Column {
-    var column = fields[result.field]
+  private func finish(_ field: Column, _ result: ResultColumn, isText: Bool) throws -> Column {
+    var column = field
     let type = isText ? .text : result.output.type
     switch result.meaning {
     case .values(let meant): column = try convert(column, to: meant, result.output.name)

@@ -2,8 +2,9 @@ internal import CCycladesColumns
 internal import CCycladesShuffle
 
 extension MapWork {
-  /// A longer sorted run costs more in fresh pages and cache misses than it saves the merge.
-  private static let runBytes = 32 << 20
+  /// A longer sorted run costs more in fresh pages and cache misses than it saves the merge. A job with more
+  /// partitions has more runs to merge, and uses the pages more often.
+  private var runBytes: Int { min(max(6, output.partitionCount), 32) << 20 }
 
   /// Lets a loop append pairs to the task's output.
   func withPairs<Result>(_ body: (inout cyc_pairs) -> Result) throws -> Result {
@@ -16,7 +17,12 @@ extension MapWork {
   /// Emits a pair for each selected row.
   func emit(_ batch: Batch, key: PackedFields, value: PackedFields) throws {
     try unsafe withPairs { unsafe cyc_emit_rows(batch.raw, key.raw, value.raw, &$0) }
-    if log?.byteCount ?? 0 > Self.runBytes, !isSample { try flush() }
+    try endLongRun()
+  }
+
+  /// Moves a long log into blocks, so that its pages are used again.
+  func endLongRun() throws {
+    if log?.byteCount ?? 0 > runBytes, !isSample { try flush() }
   }
 
   /// Whether an operator of this size is full. What it emits then goes to disk, because it keeps its

@@ -187,7 +187,7 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
   }
 
   /// The bytes written so far.
-  var span: RawSpan {
+  @usableFromInline var span: RawSpan {
     @_lifetime(borrow self) get {
       let span = unsafe RawSpan(_unsafeStart: start, byteCount: used)
       return unsafe _overrideLifetime(span, borrowing: self)

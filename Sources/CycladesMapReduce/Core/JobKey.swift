@@ -93,7 +93,7 @@ extension Int: JobKey {
     self.init(truncatingIfNeeded: stored.byteSwapped ^ 1 << 63)
   }
   /// Appends 8 bytes.
-  public func encodeKey(into output: inout ByteWriter) {
+  @inlinable public func encodeKey(into output: inout ByteWriter) {
     output.append(littleEndian: (UInt64(truncatingIfNeeded: self) ^ 1 << 63).byteSwapped)
   }
   /// Appends the key in decimal.

@@ -12,6 +12,8 @@ public struct JobProgress: Sendable, Hashable {
   public var inputBytesDone = 0
   /// The total input bytes.
   public var inputBytes = 0
+  /// The rows or records that were read so far. With workers, those of the finished map tasks.
+  public var rowsDone = 0
   /// Workers connected now.
   public var workers = 0
   /// Workers lost so far.

@@ -21,9 +21,9 @@ internal import CCycladesShuffle
 
   deinit { unsafe cyc_shuffle_table_destroy(raw) }
 
-  var count: Int { unsafe cyc_shuffle_table_count(raw) }
+  @usableFromInline var count: Int { unsafe cyc_shuffle_table_count(raw) }
   /// The memory in use, plus the memory needed to arrange the entries.
-  var byteCount: Int { unsafe cyc_shuffle_table_bytes(raw) + count * 32 }
+  @usableFromInline var byteCount: Int { unsafe cyc_shuffle_table_bytes(raw) + count * 32 }
   /// Pairs that were looked up since the table was empty.
   private(set) var pairCount = 0
 
@@ -47,6 +47,24 @@ internal import CCycladesShuffle
       return nil
     }
     return fresh
+  }
+
+  /// Gives a key, which has slack, a number as its value.
+  @usableFromInline func set(_ key: RawSpan, number: Int) throws {
+    unsafe key.withUnsafeBytes {
+      unsafe memory.keys[0] = $0.baseAddress?.assumingMemoryBound(to: UInt8.self)
+    }
+    unsafe memory.lengths[0] = UInt32(key.byteCount)
+    if locate(1) == nil, let failure { throw failure }
+    unsafe memory.places[0]?.pointee = UInt64(number)
+  }
+
+  /// The number of a key, or 0.
+  @usableFromInline func number(of key: borrowing ByteWriter) -> Int {
+    unsafe memory.keys[0] = UnsafePointer(key.start.assumingMemoryBound(to: UInt8.self))
+    unsafe memory.lengths[0] = UInt32(key.used)
+    unsafe cyc_shuffle_table_find(raw, memory.keys, memory.lengths, 1, memory.places, nil)
+    return unsafe Int(memory.places[0]?.pointee ?? 0)
   }
 
   /// Calls `body` with the key that was the `index`th to be added.

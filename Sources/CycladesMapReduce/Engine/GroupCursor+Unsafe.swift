@@ -13,14 +13,14 @@ import Glibc
   private var blocks: [Block?]
   private let pool: BufferPool
   private let batch: UnsafeMutablePointer<cyc_shuffle_record>
-  private var next = 0
-  private var filled = 0
+  @safe @exclusivity(unchecked) private var next = 0
+  @safe @exclusivity(unchecked) private var filled = 0
   /// A copy of the group's key, because its block may be released before the group ends.
-  private var key: UnsafeMutableRawBufferPointer
-  private var keyByteCount = 0
-  private var groupByteCount = 0
-  private var hasGroup = false
-  private var value = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
+  @exclusivity(unchecked) private var key: UnsafeMutableRawBufferPointer
+  @safe @exclusivity(unchecked) private var keyByteCount = 0
+  @safe @exclusivity(unchecked) private var groupByteCount = 0
+  @safe @exclusivity(unchecked) private var hasGroup = false
+  @exclusivity(unchecked) private var value = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
   /// For secondary sort: returns the length of a key's group prefix.
   private let groupLength: ((RawSpan) -> Int)?
 
@@ -75,8 +75,9 @@ import Glibc
     .protocolViolation, "the records of a shuffle block are malformed")
 
   /// Whether another record is available. Fetches the next batch if needed.
-  private func hasRecord() throws -> Bool {
-    if next < filled { return true }
+  @inline(__always) private func hasRecord() throws -> Bool { try next < filled || fetch() }
+
+  private func fetch() throws -> Bool {
     next = 0
     filled = 0
     while filled == 0 {
@@ -94,11 +95,16 @@ import Glibc
 
   private var keyStart: UnsafeMutableRawPointer { unsafe key.baseAddress.unsafelyUnwrapped }
 
-  private func nextIsInGroup() throws -> Bool {
+  @inline(__always) private func nextIsInGroup() throws -> Bool {
     guard try hasRecord() else { return false }
     let record = unsafe batch[next]
     let bytes = unsafe record.key.unsafelyUnwrapped
     guard let groupLength else {
+      // Most keys of typed jobs are integers, which need no call.
+      if keyByteCount == 8, unsafe record.key_length == 8 {
+        return unsafe UnsafeRawPointer(bytes).loadUnaligned(as: UInt64.self)
+          == keyStart.load(as: UInt64.self)
+      }
       return unsafe Int(record.key_length) == keyByteCount
         && memcmp(bytes, keyStart, keyByteCount) == 0
     }
@@ -121,8 +127,12 @@ import Glibc
       unsafe key.deallocate()
       unsafe key = .allocate(byteCount: keyByteCount * 2, alignment: 16)
     }
-    unsafe keyStart.copyMemory(
-      from: record.key.unsafelyUnwrapped, byteCount: keyByteCount)
+    // A key has 16 readable bytes, and a copy of constant size needs no call.
+    if keyByteCount <= 16 {
+      unsafe keyStart.copyMemory(from: record.key.unsafelyUnwrapped, byteCount: 16)
+    } else {
+      unsafe keyStart.copyMemory(from: record.key.unsafelyUnwrapped, byteCount: keyByteCount)
+    }
     groupByteCount = withKey { groupLength?($0) ?? $0.byteCount }
     hasGroup = true
     return true

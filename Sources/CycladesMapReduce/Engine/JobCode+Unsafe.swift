@@ -27,6 +27,8 @@
   var folderFilter: (@Sendable ([String], TableOptions) throws -> FolderFilter?)?
   /// Estimates the output of a job that may write far more than it reads.
   var outputBytes: (@Sendable (JobSetup, [InputFile]) throws -> Int)?
+  /// Whether map tasks make the results, which a reduce only writes. Their keys are those of the splits.
+  var keepsInputOrder: @Sendable (JobSetup) -> Bool = { _ in false }
   /// Whether the job has a second table, which begins at `JobConfiguration.secondTableStart`.
   var readsSecondTable = false
   /// Whether its rounds pass binary rows, in the place of lines.

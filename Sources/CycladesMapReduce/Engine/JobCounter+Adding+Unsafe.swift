@@ -24,15 +24,14 @@ extension JobCounter {
 }
 
 extension PairMemory {
-  /// Takes back what `body` has counted if it throws.
-  @usableFromInline func undoingCounts(onFailureOf body: () throws -> Void) rethrows {
-    try unsafe withUnsafeTemporaryAllocation(of: Int.self, capacity: JobCounter.limit) { saved in
-      unsafe saved.baseAddress?.initialize(from: counters, count: JobCounter.limit)
-      do { try body() } catch {
-        unsafe counters.update(from: saved.baseAddress.unsafelyUnwrapped, count: JobCounter.limit)
-        throw error
-      }
-    }
+  /// Notes the job's counters before a row that may be skipped.
+  @usableFromInline func saveCounts() {
+    unsafe (counters + Self.savedIndex).update(from: counters, count: JobCounter.limit)
+  }
+
+  /// Takes back what was counted since then.
+  @usableFromInline func restoreCounts() {
+    unsafe counters.update(from: counters + Self.savedIndex, count: JobCounter.limit)
   }
 
   /// Lets `JobCounter.increment` reach the task's counters during `body`.

@@ -10,11 +10,12 @@ final class MapTask {
   private let listedCounters: [JobCounter]
 
   /// Prepares an attempt. `skips` are the records that crashed earlier attempts. `reportsCrashes`
-  /// enables tracking the current record for a `CrashReport`.
+  /// enables tracking the current record for a `CrashReport`. A job that keeps the order of its input writes to
+  /// `part`, if there is one, and then needs no reduce.
   init(
     _ name: MapAttempt, _ split: InputSplit, code: JobCode, setup: JobSetup, memory: TaskMemory,
     files: any FileSource = LocalFiles(), store: (any PartStore)? = nil,
-    skips: [BadRecord] = [], reportsCrashes: Bool = false
+    skips: [BadRecord] = [], reportsCrashes: Bool = false, part: (any PartFile)? = nil
   ) throws {
     listedCounters = code.counters
     let task = try code.makeTask(setup.naming(name))
@@ -29,6 +30,9 @@ final class MapTask {
     work = try MapWork(
       code, memory: memory, partitioner: partitioner, output: output,
       badRecordLimit: setup.badRecordLimit, skips: skips)
+    work.part = try part.map {
+      try DirectPart($0, columns: task.columns, setup: setup, memory: memory)
+    }
     let access = InputAccess(
       files: files, encoding: setup.encoding, spillFolder: memory.store.folder)
     mapper = try task.makeMapper(
@@ -69,6 +73,9 @@ final class MapTask {
     work.split = index
     mapper.begin(split)
   }
+
+  /// Finishes the part that the task has written itself. Call it once, after `finish`.
+  func finishPart() throws -> PartInfo? { try work.part?.finish() }
 
   /// Seals the output; called once, after the last step.
   func finish() throws -> MapReport {

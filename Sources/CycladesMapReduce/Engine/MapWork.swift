@@ -15,8 +15,13 @@
   /// Where the window lies, for errors.
   private var position = InputPosition(path: "", offset: 0)
 
+  let task: TaskMemory
   let output: MapOutput
+  /// Set if the task writes its part itself.
+  @usableFromInline var part: DirectPart?
   private let badRecordLimit: Int
+  /// Whether a bad record leaves the task running.
+  @usableFromInline let skipsBadRecords: Bool
   /// Whether the driver is looking at the input before the job.
   let isSample: Bool
   /// Set for a sample or a survey, because the job itself reports bad records.
@@ -46,6 +51,8 @@
     isSample = keepsEverything
     ignoresBadRecords = keepsEverything
     hasSkips = !skips.isEmpty
+    task = memory
+    skipsBadRecords = badRecordLimit > 0
     self.memory = memory.pairs
     self.partitioner = partitioner
     flushBytes = keepsEverything ? .max : min(memory.share.pairBytes, MapWork.flushLimit)
@@ -84,8 +91,16 @@
     try recordFailed(error, at: position, byteCount: record.byteCount, reason: "\(error)")
   }
 
-  /// Whether a bad record leaves the task running.
-  @usableFromInline var skipsBadRecords: Bool { badRecordLimit > 0 }
+  /// Runs a job's code for a row, whose counts do not stay if that throws and the row is skipped.
+  @inlinable @inline(__always) func undoingCounts<Result>(onFailureOf body: () throws -> Result)
+    rethrows -> Result
+  {
+    if skipsBadRecords { memory.saveCounts() }
+    do { return try body() } catch {
+      if skipsBadRecords { memory.restoreCounts() }
+      throw error
+    }
+  }
 
   /// The pairs of an `Emitter` cannot be taken back, so a record that has emitted any cannot be skipped.
   @usableFromInline func failure(_ error: any Error, hasEmitted: Bool) -> any Error {

@@ -8,6 +8,11 @@
   /// The most bytes of keys, and of values, that one batch may hold; so no pair can be larger.
   static let limit = 1 << 28
 
+  /// The place among `counters`, after their tags, that is set when a `FixedDecimal` overflows.
+  static let overflowIndex = 2 * JobCounter.limit
+  /// Where `saveCounts` keeps its copy.
+  static let savedIndex = overflowIndex + 1
+
   @usableFromInline let keys: UnsafeMutablePointer<UnsafePointer<UInt8>?>
   @usableFromInline let lengths: UnsafeMutablePointer<UInt32>
   @usableFromInline let valueLengths: UnsafeMutablePointer<UInt32>
@@ -38,8 +43,8 @@
     unsafe places.initialize(repeating: nil, count: PairMemory.capacity)
     unsafe record = .allocate(capacity: 1)
     unsafe record.initialize(to: nil)
-    unsafe counters = .allocate(capacity: 2 * JobCounter.limit)
-    unsafe counters.initialize(repeating: 0, count: 2 * JobCounter.limit)
+    unsafe counters = .allocate(capacity: Self.savedIndex + JobCounter.limit)
+    unsafe counters.initialize(repeating: 0, count: Self.savedIndex + JobCounter.limit)
   }
 
   deinit {
@@ -78,7 +83,7 @@
   /// Returns the job's counters and resets them to zero.
   func takeCounters() -> [Int] {
     let taken = unsafe Array(UnsafeBufferPointer(start: counters, count: JobCounter.limit))
-    unsafe counters.update(repeating: 0, count: 2 * JobCounter.limit)
+    unsafe counters.update(repeating: 0, count: Self.savedIndex)
     namedCounters = [:]
     findings = []
     return taken
@@ -87,5 +92,25 @@
   /// The values of the batch, back to back, as words.
   @usableFromInline var values: UnsafeMutablePointer<UInt64> {
     unsafe valueRegion.start.assumingMemoryBound(to: UInt64.self)
+  }
+}
+
+/// Tells whether a `FixedDecimal` has overflowed in the running task.
+@usableFromInline @safe struct OverflowFlag {
+  @usableFromInline let place: UnsafeMutablePointer<Int>
+
+  @inlinable @inline(__always) var isSet: Bool { unsafe place.pointee != 0 }
+
+  /// Clears the flag, and returns whether it was set.
+  @inlinable @inline(__always) func take() -> Bool {
+    guard isSet else { return false }
+    unsafe place.pointee = 0
+    return true
+  }
+}
+
+extension PairMemory {
+  @usableFromInline var overflow: OverflowFlag {
+    unsafe OverflowFlag(place: counters + Self.overflowIndex)
   }
 }

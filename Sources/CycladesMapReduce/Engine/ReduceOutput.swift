@@ -11,7 +11,8 @@ public struct ReduceOutput: ~Copyable {
   /// Set if the output is a table.
   let rows: RowWriter?
   /// Set by a reducer that has waited or written much, to return to the event loop.
-  var endsStep = false
+  @usableFromInline var endsStep = false
+  @usableFromInline let overflow: OverflowFlag
   let part: PartWriter
   private var recordCount = 0
   /// Bytes already written to the part.
@@ -22,8 +23,12 @@ public struct ReduceOutput: ~Copyable {
   /// memory.
   private static let pieceBytes = 1 << 20
 
-  init(_ memory: TaskMemory, format: OutputFormat, rows: RowWriter? = nil, to part: PartWriter) {
-    text = ByteWriter(memory.text)
+  init(
+    _ memory: TaskMemory, format: OutputFormat, rows: RowWriter? = nil, to part: PartWriter,
+    text: Region? = nil
+  ) {
+    self.text = ByteWriter(text ?? memory.text)
+    overflow = memory.pairs.overflow
     key = ByteWriter(memory.keyText)
     value = ByteWriter(memory.pairs.keyRegion)
     self.format = rows == nil ? format : .textPairs

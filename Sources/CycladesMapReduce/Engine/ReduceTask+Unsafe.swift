@@ -209,9 +209,7 @@ final class ReduceTask {
   }
 
   func writer(to file: any PartFile) throws -> PartWriter {
-    try PartWriter(
-      to: file, compression: setup.compression, syncs: setup.syncs,
-      parquet: setup.tableOutput?.isParquet == true ? rows?.columns : nil)
+    try setup.partWriter(to: file, rows)
   }
 
   /// Writes about a megabyte of output; false when all is written.

@@ -12,7 +12,7 @@ internal import CycladesSupport
   private let formats: UnsafeMutableBufferPointer<cyc_cell_format>
   private var scratch = unsafe cyc_bytes()
 
-  init(_ output: TableOutput, columns: [OutputColumn]) {
+  init(_ output: TableOutput, columns: [OutputColumn], hasShortEscapes: Bool = false) {
     isJSON = output.isJSON
     omitsKeys = output.isParquet
     let separator = output.format == .tsv ? UInt8.tab : .comma
@@ -35,7 +35,8 @@ internal import CycladesSupport
       unsafe formats[index] = cyc_cell_format(
         separator: isJSON ? 0 : separator, is_alone: columns.count == 1,
         is_doubtful: columns[index].isDoubtful, quotes_empty: columns[index].quotesEmpty,
-        quotes_words: columns[index].quotesWords, is_number: nil, prefix: copy,
+        quotes_words: columns[index].quotesWords, is_short: hasShortEscapes, is_number: nil,
+        prefix: copy,
         prefix_length: UInt32(prefix.count))
       guard output.escapesFormulas else { continue }
       unsafe formats[index].is_number = {
@@ -115,7 +116,7 @@ internal import CycladesSupport
 }
 
 extension JobSetup {
-  func writer(_ columns: [OutputColumn]) -> RowWriter {
-    RowWriter(tableOutput ?? TableOutput(.csv), columns: columns)
+  func writer(_ columns: [OutputColumn], hasShortEscapes: Bool = false) -> RowWriter {
+    RowWriter(tableOutput ?? TableOutput(.csv), columns: columns, hasShortEscapes: hasShortEscapes)
   }
 }

@@ -94,6 +94,12 @@ struct MapContext {
     value.used = valueEnd
   }
 
+  /// Drops the batch.
+  @usableFromInline mutating func discard() {
+    count = 0
+    flush()
+  }
+
   /// Drains the batch. Returns true if a key or value was too large.
   @usableFromInline @discardableResult mutating func flush() -> Bool {
     if count > 0 { drain(count) }

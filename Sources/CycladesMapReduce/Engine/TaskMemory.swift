@@ -10,6 +10,7 @@ final class TaskMemory {
   let pool: BufferPool
   private var table: AggregationTable?
   private var log: PairLog?
+  private var held: HeldMemory?
 
   /// Where blocks are kept.
   let store: BlockStore
@@ -21,7 +22,7 @@ final class TaskMemory {
     self.store = store
     self.share = share
     pairs = try PairMemory()
-    window = try Region(reserving: MemoryShare.recordLimit + (8 << 20))
+    window = try Region(scratchReserving: MemoryShare.recordLimit + (8 << 20))
     text = try Region(scratchReserving: MemoryShare.recordLimit)
     keyText = try Region(scratchReserving: PairMemory.limit)
   }
@@ -41,6 +42,13 @@ final class TaskMemory {
   func releasePairs() {
     table = nil
     log = nil
+    held = nil
+  }
+
+  func heldMemory() throws -> HeldMemory {
+    let memory = try held ?? HeldMemory()
+    held = memory
+    return memory
   }
 
   /// An empty log for pairs of a job.
@@ -54,5 +62,19 @@ final class TaskMemory {
       valueBytes: valueWords * 8, partitioner: partitioner, memory: pairs)
     log = fresh
     return fresh
+  }
+}
+
+/// Where the map task of a typed job holds values until it emits them.
+final class HeldMemory {
+  let values: Region
+  let entries: Region
+  /// The values by key, or the text of a part that the task writes itself.
+  let sorted: Region
+
+  init() throws {
+    values = try Region(scratchReserving: PairMemory.limit)
+    entries = try Region(scratchReserving: 2 << 20)
+    sorted = try Region(scratchReserving: MemoryShare.recordLimit)
   }
 }

@@ -21,6 +21,16 @@ struct InputPlan: Sendable {
   /// The default number of output parts, which also depends only on the input.
   func partitions(density: Int = 1) -> Int { min(max(4, (byteCount * density) >> 26), 1024) }
 
+  /// The key of a split's results, in a job that keeps the order of its input.
+  static func key(ofSplit index: Int) -> [UInt8] {
+    [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: index >> $0) }
+  }
+
+  /// The boundaries that give each of so many parts the same number of splits.
+  func splitBoundaries(partitions: Int) -> [[UInt8]] {
+    (1..<partitions).map { Self.key(ofSplit: ($0 * splits.count + partitions - 1) / partitions) }
+  }
+
   /// Plans files that were found by `InputFiles`. Files of up to `wholeBytes` are not cut.
   init(_ files: [InputFile], format: RecordFormat, splitBytes: Int, wholeBytes: Int = -1) {
     self.splitBytes = splitBytes

@@ -102,9 +102,11 @@ public enum JobProgram {
       }
       let isIdle = progress.workers == 0 && isOnCluster
       let advice = isIdle ? "; start workers with 'worker --cluster HOST:PORT'" : ""
+      let left = progress.remaining.map { ", \(Int(($0 / .seconds(1)).rounded(.up))) s left" } ?? ""
       printToStandardError(
         "map \(progress.mapsDone)/\(progress.maps), reduce \(progress.reducesDone)/"
-          + "\(progress.reduces), \(progress.workers) workers\(advice)")
+          + "\(progress.reduces), \(progress.workers) workers, \(progress.rowsDone) rows\(left)"
+          + advice)
     }
     let rounds = role.rounds
     let summary = try await invocation.run(configuration) { job, run in

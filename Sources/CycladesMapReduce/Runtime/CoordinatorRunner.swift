@@ -282,6 +282,7 @@ final class CoordinatorRunner {
     progress.reducesDone = machine.partsDone
     progress.inputBytesDone = zip(machine.maps, spec.splits)
       .reduce(0) { $0 + ($1.0.report == nil ? 0 : $1.1.byteCount) }
+    progress.rowsDone = machine.summary.records
     progress.workers = machine.workers.count
     progress.workersLost = machine.summary.workersLost
     progress.elapsed = .current() - started

@@ -12,17 +12,21 @@ import Synchronization
 /// output is the same bytes for any number of threads.
 ///
 /// If the job's combiner ignores order, a thread maps all its splits into one table, so that keys
-/// common to those splits are combined before anything is written.
+/// common to those splits are combined before anything is written. If the job keeps the order of its input
+/// and has a part for each split, each map task writes its part, and there is no reduce.
 @safe final class LocalRunner {
   private let job: PlannedJob
   private let folder: any JobOutput
   private let cancellation: JobCancellation
   private let threads: Int
+  private let share: MemoryShare
   private let started = ContinuousClock.now
   private let trace: JobTrace
 
   private let nextMap = Atomic(0)
   private let nextPart = Atomic(0)
+  private let rowsDone = Atomic(0)
+  private let mapsWriteParts: Bool
   private let mapsLeft: Atomic<Int>
   private let failed = Atomic(false)
   private let mapsEnded = DispatchSemaphore(value: 0)
@@ -58,8 +62,15 @@ import Synchronization
     let available = wanted > 0 ? wanted : SystemLimits().processorCount
     let affordable = MemoryShare.threadLimit(
       budget: job.configuration.memoryBytes, usesParquet: job.setup.usesParquet)
-    threads = min(available, affordable, 256)
+    let most = min(available, affordable, 256)
+    share = MemoryShare(budget: job.configuration.memoryBytes, threads: most)
+    // A small job would spend more on starting threads than they could save.
+    let isSmall =
+      job.plan.byteCount < 1 << 20 && job.plan.splits.count == 1 && job.setup.partitions == 1
+    threads = isSmall ? 1 : most
     mapsLeft = Atomic(job.plan.splits.count)
+    mapsWriteParts =
+      job.code.keepsInputOrder(job.setup) && job.setup.partitions == job.plan.splits.count
     trace = JobTrace(job.configuration.trace != nil)
     state = Mutex(
       State(
@@ -125,6 +136,7 @@ import Synchronization
   private var progress: JobProgress {
     var progress = job.progress
     progress.workers = threads
+    progress.rowsDone = rowsDone.load(ordering: .relaxed)
     progress.elapsed = ContinuousClock.now - started
     state.withLock {
       progress.mapsDone = $0.mapped
@@ -138,7 +150,6 @@ import Synchronization
 
   private func work(_ thread: Int, _ pool: BufferPool, _ report: () -> Void) {
     do {
-      let share = MemoryShare(budget: job.configuration.memoryBytes, threads: threads)
       let store = BlockStore(
         pool: pool, folder: job.configuration.spillPath,
         limit: share.residentLimit(usesParquet: job.setup.usesParquet))
@@ -149,7 +160,7 @@ import Synchronization
         // Each thread that wakes also wakes the next.
         if mapsEnded.wait(timeout: .now() + .milliseconds(100)) == .success { mapsEnded.signal() }
       }
-      try reduceAll(thread, memory, report)
+      if !mapsWriteParts { try reduceAll(thread, memory, report) }
       state.withLock { $0.spilledBytes += store.spilledBytes }
     } catch {
       state.withLock { if $0.failure == nil { $0.failure = error } }
@@ -183,8 +194,15 @@ import Synchronization
           try open
           ?? MapTask(
             MapAttempt(job: job.id, map: index, attempt: 0), splits[index], code: job.code,
-            setup: job.setup, memory: memory, store: job.store)
-        while try task.step() { try check() }
+            setup: job.setup, memory: memory, store: job.store,
+            part: mapsWriteParts
+              ? openPart(folder.temporaryPath(partition: index, attempt: 0)) : nil)
+        var counted = task.counters.records
+        while try task.step() {
+          try check()
+          rowsDone.add(task.counters.records - counted, ordering: .relaxed)
+          counted = task.counters.records
+        }
         return task
       }
       unsealed += 1
@@ -202,6 +220,13 @@ import Synchronization
 
   private func seal(_ task: MapTask, _ first: Int, _ unsealed: inout Int) throws {
     let report = try task.finish()
+    if let part = try task.finishPart() {
+      try folder.publish(partition: first, attempt: 0)
+      state.withLock {
+        $0.parts[first] = part
+        $0.reduced += 1
+      }
+    }
     let shared = SharedOutput(output: task.output)
     let bad = state.withLock {
       $0.outputs[first] = shared

@@ -113,6 +113,10 @@ struct PlannedJob {
     setup.partitions =
       try configuration.partitions
       ?? max(byInput, min((code.outputBytes?(setup, files) ?? 0) >> 26, 1024))
+    if code.keepsInputOrder(setup) {
+      setup.partitions = configuration.partitions ?? min(max(1, plan.splits.count), 65_536)
+      setup.boundaries = plan.splitBoundaries(partitions: setup.partitions)
+    }
     // Output to a store is partitioned by shard, so it needs no boundaries.
     if code.order == .total && store == nil {
       setup.boundaries = try KeySample.boundaries(plan, code: code, setup: setup)

@@ -30,16 +30,21 @@ public struct Day: Hashable, Comparable, Sendable, BitwiseCopyable {
   }
 
   /// The day of an instant in the job's time zone, which is ``MapReduce/timeZone``.
-  public init(_ date: Date) { self.init(date, in: JobZone.current?.zone) }
+  public init(_ date: Date) { self.init(date) { JobZone.currentOffset(at: $0) } }
 
-  init(_ date: Date, in zone: Zone?) {
-    let time = date.timeIntervalSince1970.rounded(.down)
+  @inline(__always) init(_ date: Date, in zone: Zone?) {
+    self.init(date) { zone?.offset(at: $0) ?? 0 }
+  }
+
+  @inline(__always) private init(_ date: Date, offset: (Int64) -> Int) {
+    let time = date.timeIntervalSince1970
     guard abs(time) < 1e14 else {
       self.init(daysSince1970: time < 0 ? .min : .max)
       return
     }
-    let local = Int(time) + (zone?.offset(at: Int64(time)) ?? 0)
-    self.init(daysSince1970: Self.floor(local, 86_400))
+    // Rounding down by a comparison saves a call.
+    let seconds = Int(time) &- (time < Double(Int(time)) ? 1 : 0)
+    self.init(daysSince1970: Self.floor(seconds &+ offset(Int64(seconds)), 86_400))
   }
 
   /// The day with the same year, month and day as one of the Julian calendar.
@@ -52,11 +57,11 @@ public struct Day: Hashable, Comparable, Sendable, BitwiseCopyable {
   }
 
   /// The year, which is 0 for 1 BC.
-  public var year: Int { parts.year }
+  @inlinable public var year: Int { parts.year }
   /// From 1 to 12.
-  public var month: Int { parts.month }
+  @inlinable public var month: Int { parts.month }
   /// From 1 to 31.
-  public var day: Int { parts.day }
+  @inlinable public var day: Int { parts.day }
 
   /// Its first instant in the job's time zone.
   public var start: Date {
@@ -69,11 +74,13 @@ public struct Day: Hashable, Comparable, Sendable, BitwiseCopyable {
   var isInfinite: Bool { abs(daysSince1970) == Self.infinite }
 
   /// Whether the first is earlier.
-  public static func < (left: Day, right: Day) -> Bool { left.daysSince1970 < right.daysSince1970 }
+  @inlinable public static func < (left: Day, right: Day) -> Bool {
+    left.daysSince1970 < right.daysSince1970
+  }
 
   // Years are counted from March here, so that the leap day is the last.
 
-  private static func floor(_ value: Int, _ divisor: Int) -> Int {
+  @inlinable static func floor(_ value: Int, _ divisor: Int) -> Int {
     (value < 0 ? value - divisor + 1 : value) / divisor
   }
 
@@ -83,12 +90,16 @@ public struct Day: Hashable, Comparable, Sendable, BitwiseCopyable {
     return 365 * years + leapDays + (153 * ((month + 9) % 12) + 2) / 5 - 719_468
   }
 
-  private var parts: (year: Int, month: Int, day: Int) {
-    let quarters = 4 * (daysSince1970 + 719_468) + 3
+  @inlinable var parts: (year: Int, month: Int, day: Int) {
+    let quarters = 4 &* (daysSince1970 &+ 719_468) &+ 3
     let century = Self.floor(quarters, 146_097)
-    let (year, rest) = ((quarters - 146_097 * century) | 3).quotientAndRemainder(dividingBy: 1461)
-    let (month, fifths) = (5 * (rest / 4) + 2).quotientAndRemainder(dividingBy: 153)
-    return (100 * century + year + (month >= 10 ? 1 : 0), (month + 2) % 12 + 1, fifths / 5 + 1)
+    let inCentury = UInt32(truncatingIfNeeded: quarters &- 146_097 &* century) | 3
+    let (year, rest) = inCentury.quotientAndRemainder(dividingBy: 1461)
+    let (month, fifths) = (5 &* (rest / 4) &+ 2).quotientAndRemainder(dividingBy: 153)
+    return (
+      100 &* century &+ Int(year) &+ (month >= 10 ? 1 : 0),
+      Int(month >= 10 ? month &- 9 : month &+ 3), Int(fifths / 5 &+ 1)
+    )
   }
 }
 

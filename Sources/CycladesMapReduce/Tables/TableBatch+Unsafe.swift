@@ -122,16 +122,6 @@ internal import CCycladesRows
     return (0..<rows.count).reduce(0) { unsafe $0 + Int(places[$1].length) } / rows.count + 1
   }
 
-  /// Visits all rows for a user's code. `memory` learns each row's text, for a crash report.
-  @inline(__always) func visitAll(_ memory: PairMemory, _ body: (Int) throws -> Void) {
-    visit(0..<rows.count) {
-      let text = unsafe text(ofRow: $0)
-      unsafe memory.record.pointee = text.baseAddress?.assumingMemoryBound(to: UInt8.self)
-      try body($0)
-    }
-    unsafe memory.record.pointee = nil
-  }
-
   /// Lets `row` read a column, whatever the file stores.
   func requireCells(_ index: Int) {
     guard let column = storedColumn(index), printed.insert(index).inserted else { return }

@@ -10,20 +10,22 @@ extension ByteWriter {
     used &+= count
   }
 
-  /// Returns false, after appending any part of the text, unless it is ASCII and so in normal form.
-  @inlinable @inline(__always) mutating func appendIfASCII(_ text: String) -> Bool {
-    var text = text
-    return text.withUTF8 { bytes in
-      guard reserve(bytes.count) else { return false }
-      let target = unsafe (start + used).assumingMemoryBound(to: UInt8.self)
-      var bits: UInt8 = 0
-      for index in 0..<bytes.count {
-        unsafe target[index] = bytes[index]
-        unsafe bits |= bytes[index]
-      }
-      used &+= bytes.count
-      return bits < 0x80
+  /// Appends a string in NFC.
+  @usableFromInline mutating func append(normalizing text: String) {
+    let first = used
+    if append(isASCII: text) || isNormal(from: first, isText: true) { return }
+    used = first
+    append(bytes: NormalForm.normalized(text))
+  }
+
+  /// Appends a string, and returns whether it is known to be ASCII.
+  @inline(__always) private mutating func append(isASCII text: String) -> Bool {
+    guard reserve(0), let count = unsafe text.storeIfInline(at: start + used) else {
+      append(text)
+      return false
     }
+    used &+= count
+    return true
   }
 
   /// Whether the key that was written from `offset` on needs no rewriting.

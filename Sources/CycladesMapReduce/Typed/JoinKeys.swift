@@ -10,6 +10,11 @@
     var hasNil = false
 
     @inline(__always) var isEmpty: Bool { !hasNil && texts.isEmpty }
+
+    mutating func add(_ other: Gaps) {
+      texts += other.texts
+      hasNil = hasNil || other.hasNil
+    }
   }
 
   private static let marks: [UInt8] = [0xFE, 0xFF]
@@ -27,10 +32,17 @@
     dropsFractions = profiles.contains { $0.columns.values.contains(where: \.hasIntegersAsFloats) }
   }
 
-  @usableFromInline func begin(_ reader: RowReader?) {
-    if cells !== reader?.cells { cells = reader?.cells }
+  /// Returns whether keys are marked otherwise from now on.
+  @usableFromInline func begin(_ reader: RowReader?) -> Bool {
+    guard cells !== reader?.cells else { return false }
+    let before = (cells == nil, table)
+    cells = reader?.cells
     table = cells?.row.table ?? 0
+    return before != (cells == nil, table)
   }
+
+  /// Whether the mark of a key may depend on the current row.
+  @usableFromInline var hasGaps: Bool { cells?.gaps.isEmpty == false }
 
   @inlinable @inline(__always) static func marks<Key>(_: Key.Type) -> Bool {
     Key.self != Int.self && Key.self != Double.self
@@ -61,7 +73,7 @@
     return isOptional == true && (key as! any Nilable).isNil
   }
 
-  private func canonical(_ key: String) throws -> String {
+  @usableFromInline func canonical(_ key: String) throws -> String {
     guard key.utf8.last == .zeroDigit, let point = key.utf8.lastIndex(of: .point),
       key.utf8[point...].dropFirst().allSatisfy({ $0 == .zeroDigit }), Int128(key[..<point]) != nil
     else { return key }

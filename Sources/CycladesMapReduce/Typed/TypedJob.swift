@@ -2,7 +2,7 @@
 ///
 /// ```swift
 /// struct Revenue: TypedJob {
-///   struct Row: Decodable { var city: String, amount: Int? }
+///   struct Row: PlainRecord { var city: String, amount: Int? }
 ///   static let name = "revenue"
 ///
 ///   init(arguments: [String]) {}
@@ -19,8 +19,8 @@
 /// has its own instance, and results must depend only on the input and the arguments.
 ///
 /// ``CombiningTypedJob`` adds a combiner, ``MultiRowJob`` writes any number of rows for a key, and
-/// ``BatchJob`` maps whole columns. The macro `@FastCodable` of `CycladesState` makes rows, keys and
-/// values faster.
+/// ``BatchJob`` maps whole columns. A ``MapJob`` has no reduce, and a ``JoinJob`` joins two tables. Rows, keys
+/// and results that are a ``PlainRecord`` are several times as fast as other `Codable` structs.
 public protocol TypedJob: SendableMetatype {
   /// A row. A property is the column of its name, whatever its letter case, blanks, hyphens and
   /// underscores. An optional is nil if its cell is missing.

@@ -24,10 +24,11 @@
           do { try map.packedRow(tree, row) } catch {
             try work.recordFailed(error, row, at: unsafe row.distance(from: window))
           }
+          if work.memory.overflow.take() { throw MapReduceError.overflow }
         }
       }
       work.count(records: count)
-      try map.flush(false)
+      try work.memory.counting { try map.flush(false) }
     }
   }
 
@@ -50,7 +51,7 @@
   func finish() throws { try zone.enter { try tables.finish() } }
 }
 
-private final class TypedBatches: BatchMapper {
+final class TypedBatches: BatchMapper {
   private let code: TypedMap
   private let keys: [RowKeys?]
   private let memory: PairMemory
@@ -63,29 +64,18 @@ private final class TypedBatches: BatchMapper {
   func map(_ batch: TableBatch) throws {
     let table = batch.row.table
     if reader?.cells.batch !== batch {
-      reader = try RowReader(batch, keyType: keys[table]?.type)
+      reader = try RowReader(batch, keyType: keys[table]?.type, memory: memory)
     }
     guard let reader else { return }
-    let (cells, body) = (reader.cells, table == 0 ? code.row : code.secondRow)
-    let rules = cells.nested
-    let direct = reader.direct
     reader.beginBatch()
-    try memory.counting {
-      if table == 0, let whole = code.batch { return try whole(reader) }
-      batch.visitAll(memory) { number in
-        cells.move(to: number)
-        direct.move(to: number)
-        do { try body(reader) } catch { throw rules.doubt.take() ?? error }
-        if rules.doubt != nil, let doubt = rules.doubt.take() { throw doubt }
-      }
-    }
-    if let doubt = cells.doubt {
+    try memory.counting { try (table == 0 ? code.first : code.second)?(reader) }
+    if let doubt = reader.cells.doubt {
       throw MapReduceError(doubt.code, "\(batch.row.file): \(doubt.message)")
     }
-    try code.flush(false)
+    try memory.counting { try code.flush(false) }
   }
 
   func flush(isLast: Bool) throws {
-    if isLast { try code.flush(true) }
+    if isLast { try memory.counting { try code.flush(true) } }
   }
 }

@@ -1,36 +1,6 @@
 internal import CycladesReplication
 
 extension MapReduce {
-  /// Reads the JSON Lines that a typed job wrote to a folder or to S3, into memory.
-  public static func results<Job: TypedJob>(of job: Job.Type, in output: String) throws -> [(
-    key: Job.Key, value: Job.Output
-  )] {
-    try OutputLayout.checkFinished(in: output)
-    let tree = ValueTree()
-    let names = try ResultWriter(
-      job, JobSetup(name: Job.name, version: 1, arguments: [], partitions: 1, badRecordLimit: 0)
-    ).sides
-    let results = try lines(of: output).map { line -> (key: Job.Key, value: Job.Output) in
-      tree.removeAll()
-      let text = Array(line.utf8)
-      do {
-        guard let row = tree.add(json: text.rawSpan) else { throw VarintReader.malformed }
-        return (
-          try tree.decode(Job.Key.self, at: tree.side(names[0], of: row)),
-          try tree.decode(Job.Output.self, at: tree.side(names[1], of: row))
-        )
-      } catch {
-        throw MapReduceError(
-          .input,
-          "'\(output)' has \(line.utf8.excerpt()), which is not a result of '\(Job.name)' in JSON Lines"
-        )
-      }
-    }
-    let keys = KeyWriter<Job.Key>(checkedMax: .max)
-    for result in results { try keys.check(result.key) }
-    return results
-  }
-
   /// Runs a typed job on rows in memory, for a unit test. Keys are grouped and ordered, and values
   /// are encoded and combined, as in a job on files.
   ///
@@ -57,7 +27,7 @@ extension MapReduce {
     _ type: Job.Type, _ rows: some Sequence<Job.Row>, _ second: [Job.SecondRow],
     _ arguments: [String]
   ) throws -> JobResults<Job> {
-    try JobCounter.checkDistinct(Job.counters)
+    try TypedDescription(type, fields: nil).check()
     var job = try Job(arguments: arguments)
     let (keys, values) = (KeyWriter<Job.Key>(checkedMax: .max), ValueCodec<Job.Value>())
     let (memory, combine) = (try PairMemory(), combiner(of: type))
@@ -66,9 +36,7 @@ extension MapReduce {
     let joinKeys = isJoin ? JoinKeys([]) : nil
     func emit(_ key: Job.Key, _ value: Job.Value) throws {
       var name = ByteWriter(memory.keyRegion)
-
       try joinKeys?.write(key, with: keys, to: &name) ?? keys.write(key, to: &name)
-
       let (group, copy) = (name.span.copied(), try values.copy(value, in: memory.valueRegion))
       if let combine, var total = groups.removeValue(forKey: group)?.first {
         combine(&total, copy)
@@ -76,26 +44,95 @@ extension MapReduce {
       } else {
         groups[group, default: []].append(copy)
       }
+      if memory.overflow.take() { throw MapReduceError.overflow(at: key) }
     }
     var results: [(key: Job.Key, value: Job.Output)] = []
     try memory.counting {
       for row in rows { try job.map(row, emit: emit) }
       joinKeys?.table = 1
       for row in second { try job.map(second: row, emit: emit) }
+      if memory.overflow.take() { throw MapReduceError.overflow }
       for (bytes, all) in groups.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-        let length = isJoin ? JoinKeys.length(of: bytes.rawSpan, as: Job.Key.self) : bytes.count
-        let key = try keys.codec.read(bytes.rawSpan.extracting(first: length))
+        let key = try keys.read(bytes.rawSpan, isMarked: isJoin)
         try keys.check(key)
         let values = SinglePass(all)
         try job.reduce(key, values) { results.append((key, $0)) }
         if values.passCount > 1 { throw MapReduceError.valuesReadTwice }
+        if memory.overflow.take() { throw MapReduceError.overflow(at: key) }
       }
     }
-    try memory.checkCounters(Job.counters)
-    let counts = memory.takeCounters()
-    return JobResults(
-      rows: results,
-      counters: Dictionary(Job.counters.map { ($0.name, counts[$0.index]) }, uniquingKeysWith: +))
+    return JobResults(rows: results, counters: try memory.totals(of: Job.counters))
+  }
+}
+
+extension MapReduce {
+  /// Runs a job without a reduce on rows in memory, for a unit test.
+  public static func run<Job: MapJob>(
+    _ type: Job.Type, on rows: some Sequence<Job.Row>, arguments: [String] = [],
+    timeZone: String = "UTC"
+  ) throws -> JobRows<Job.Output> {
+    try JobRows(TypedDescription(type), timeZone: timeZone) { emit in
+      var job = try Job(arguments: arguments)
+      for row in rows { try job.map(row, emit: emit) }
+    }
+  }
+
+  /// Runs a join on rows in memory, for a unit test. The results are in the order of `second`, and the unmatched
+  /// rows of the first table come last.
+  public static func run<Job: JoinJob>(
+    _ type: Job.Type, on rows: some Sequence<Job.Row>, second: some Sequence<Job.SecondRow>,
+    arguments: [String] = [], timeZone: String = "UTC"
+  ) throws -> JobRows<Job.Output> {
+    try JobRows(TypedDescription(type), timeZone: timeZone) { emit in
+      var job = try Job(arguments: arguments)
+      let (keys, unmatched) = (KeyWriter<Job.Key>(checkedMax: .max), Unmatched<Job>())
+      func bytes(of key: Job.Key?) throws -> [UInt8]? {
+        guard let key else { return nil }
+        try keys.check(key)
+        return try keys.bytes(of: key)
+      }
+      let first = try rows.map { (row: $0, key: try bytes(of: job.key($0))) }
+      let groups = Dictionary(grouping: first.filter { $0.key != nil }, by: \.key)
+      var matched: Set<[UInt8]?> = []
+      for row in second {
+        let key = try bytes(of: job.key(second: row))
+        guard let matches = groups[key] else {
+          try unmatched.second?(&job, row, emit)
+          continue
+        }
+        matched.insert(key)
+        for match in matches { try job.join(match.row, row, emit: emit) }
+      }
+      for (row, key) in first where !matched.contains(key) { try unmatched.first?(&job, row, emit) }
+    }
+  }
+}
+
+/// What a ``MapJob`` or a ``JoinJob`` gave for rows in memory.
+public struct JobRows<Output> {
+  /// The results.
+  public let rows: [Output]
+  /// The job's counters, by name.
+  public let counters: [String: Int]
+
+  fileprivate init(
+    _ job: TypedDescription, timeZone: String, _ run: (_ emit: (Output) -> Void) throws -> Void
+  ) throws {
+    try job.check()
+    let memory = try PairMemory()
+    var rows: [Output] = []
+    try JobZone(timeZone).enter { try memory.counting { try run { rows.append($0) } } }
+    if memory.overflow.take() { throw MapReduceError.overflow }
+    self.rows = rows
+    counters = try memory.totals(of: job.counters)
+  }
+}
+
+extension PairMemory {
+  fileprivate func totals(of counters: [JobCounter]) throws -> [String: Int] {
+    try checkCounters(counters)
+    let counts = takeCounters()
+    return Dictionary(counters.map { ($0.name, counts[$0.index]) }, uniquingKeysWith: +)
   }
 }
 
@@ -123,24 +160,4 @@ public struct JobResults<Job: TypedJob> {
 extension JobResults where Job.Key: Equatable {
   /// The results for a key.
   public subscript(key: Job.Key) -> [Job.Output] { rows.filter { $0.key == key }.map(\.value) }
-}
-
-extension ValueTree {
-  /// The key or the value of a row of output, from its columns.
-  fileprivate func side(_ columns: [(column: String, property: String?)], of row: Int32) throws
-    -> Int32
-  {
-    let record = add()
-    self[record].kind = .record
-    for (column, property) in columns {
-      guard let cell = member(column, of: row) else { throw VarintReader.malformed }
-      guard let property else { return cell }
-      let copy = add(property, to: record)
-      let name = self[copy].name
-      self[copy] = self[cell]
-      self[copy].name = name
-      self[copy].next = -1
-    }
-    return record
-  }
 }

@@ -1,66 +1,64 @@
 public import CycladesState
-internal import FoundationEssentials
 
-/// The values of a typed job in the packs of `ValuePacker`. All its processes are one build, so a
-/// scalar travels as it is in memory.
-@usableFromInline final class ValueCodec<Value: Codable & SendableMetatype> {
-  /// The size of a scalar, and otherwise 0.
+/// The values of a typed job in the packs of `ValuePacker`.
+///
+/// All processes of a job are one build, so scalars and structs of them travel as they are in memory. Other
+/// values need `Codable`.
+@usableFromInline final class ValueCodec<Value: Codable> {
+  /// The size of all values, or 0 if each begins with its own.
   @usableFromInline let fixedBytes: Int
-  /// Set if the type has generated code.
-  @usableFromInline let generated: StateCodec<Value>?
+  @usableFromInline let layout: FlatLayout
+  /// Set for a type with a codec of its own, such as an array of numbers.
+  @usableFromInline let direct: StateCodec<Value>?
+  @usableFromInline let strings = StringCache()
   @usableFromInline let tree = ValueTree()
 
-  @inlinable init() {
-    fixedBytes = isCopiedScalar(Value.self) ? MemoryLayout<Value>.size : 0
-    generated = Value.self is any FastCodable.Type ? .codable() : nil
+  @inlinable init() where Value: SendableMetatype {
+    layout = FlatLayout(of: Value.self)
+    fixedBytes = layout.isDense(size: MemoryLayout<Value>.size) ? MemoryLayout<Value>.size : 0
+    direct = !layout.isComplete && Value.self is any FastCodable.Type ? .codable() : nil
   }
 
   @inlinable @inline(__always) func write(_ value: Value, to output: inout ByteWriter) throws {
+    if Value.self == String.self { return output.append(counted: sameType(value) as String) }
+    if Value.self == FixedDecimal.self {
+      return output.append(counted: sameType(value) as FixedDecimal)
+    }
     if _isPOD(Value.self), fixedBytes > 0 {
       return unsafe withUnsafeBytes(of: value) { unsafe output.append(RawSpan(_unsafeBytes: $0)) }
     }
-    let start = output.used
-    output.append(littleEndian: UInt32(0))
-    if Value.self == String.self {
-      output.append(sameType(value) as String)
-    } else if let generated {
-      try output.append(value, generated)
-    } else {
-      try tree.pack(value: value, into: &output)
+    try output.appendCounted { output in
+      if layout.isComplete {
+        unsafe withUnsafePointer(to: value) { unsafe layout.pack($0, into: &output) }
+      } else if let direct {
+        try output.append(value, direct)
+      } else {
+        try tree.pack(value: value, into: &output)
+      }
     }
-    guard !output.overflowed else { return }
-    let size = UInt32(truncatingIfNeeded: output.used &- start &- 4)
-    unsafe output.start.storeBytes(of: size, toByteOffset: start, as: UInt32.self)
   }
 
-  /// Reads the first value of a pack, and removes it.
-  @inlinable @inline(__always) func read(from pack: inout UnsafeRawBufferPointer) throws -> Value {
-    if _isPOD(Value.self), fixedBytes > 0, pack.count >= MemoryLayout<Value>.size {
-      defer { unsafe pack = .init(rebasing: pack[MemoryLayout<Value>.size...]) }
-      return unsafe pack.loadUnaligned(as: Value.self)
+  /// Reads the next value of a pack.
+  @inlinable @inline(__always) func read(from pack: inout PackReader) throws -> Value {
+    if Value.self == String.self { return sameType(try pack.string(strings)) }
+    if Value.self == FixedDecimal.self { return sameType(try pack.fixedDecimal()) }
+    if _isPOD(Value.self), fixedBytes > 0 { return try pack.load(Value.self) }
+    var bytes = try pack.counted()
+    guard layout.isComplete else {
+      return try bytes.withRest { try direct?.decode($0) ?? tree.unpack(Value.self, from: $0) }
     }
-    let end = unsafe pack.count < 4 ? Int.max : 4 + Int(pack.loadUnaligned(as: UInt32.self))
-    guard fixedBytes == 0, end <= pack.count else {
-      throw MapReduceError(.job, "a shuffled value is malformed; run one version of the job")
+    return try unsafe withUnsafeTemporaryAllocation(of: Value.self, capacity: 1) { room in
+      let value = unsafe room.baseAddress.unsafelyUnwrapped
+      try unsafe layout.unpack(&bytes, to: value, strings)
+      return unsafe value.move()
     }
-    let value = unsafe UnsafeRawBufferPointer(rebasing: pack[4..<end])
-    unsafe pack = .init(rebasing: pack[end...])
-    let bytes = unsafe RawSpan(_unsafeBytes: value)
-    if Value.self == String.self { return sameType(try String(decodingKey: bytes)) }
-    if let generated { return try generated.decode(bytes) }
-    return try tree.unpack(Value.self, from: bytes)
   }
 
   /// The value as a reducer gets it.
   func copy(_ value: Value, in region: Region) throws -> Value {
     var output = ByteWriter(region)
     try write(value, to: &output)
-    var pack = unsafe UnsafeRawBufferPointer(start: output.start, count: output.used)
-    return try unsafe read(from: &pack)
+    var pack = PackReader(output.span)
+    return try read(from: &pack)
   }
-}
-
-@usableFromInline func isCopiedScalar(_ type: Any.Type) -> Bool {
-  let scalars: [LeafType] = [.signed, .unsigned, .double, .float, .date, .day, .decimal, .duration]
-  return scalars.contains(LeafType(type)) || type == UUID.self
 }

@@ -61,10 +61,25 @@
 }
 
 extension String {
+  /// Nil unless the bytes are few enough to need no allocation, and ASCII.
+  @inlinable @inline(__always) package init?(inline start: UnsafeRawPointer, count: Int) {
+    guard let small = unsafe SmallString(start, count: count) else { return nil }
+    self = unsafe unsafeBitCast(small, to: String.self)
+  }
+
+  /// Writes 16 bytes, which begin with the string's, and returns its length. Nil unless it is such a string.
+  @inlinable @inline(__always) package func storeIfInline(at target: UnsafeMutableRawPointer)
+    -> Int?
+  {
+    guard let small = SmallString(self) else { return nil }
+    unsafe small.store(at: target)
+    return small.count
+  }
+
   /// Decodes UTF-8, and replaces what is invalid.
   @inlinable @inline(__always) package init(utf8 start: UnsafeRawPointer, count: Int) {
-    if let small = unsafe SmallString(start, count: count) {
-      self = unsafe unsafeBitCast(small, to: String.self)
+    if let small = unsafe String(inline: start, count: count) {
+      self = small
     } else {
       let bytes = unsafe UnsafeBufferPointer(
         start: start.assumingMemoryBound(to: UInt8.self), count: count)

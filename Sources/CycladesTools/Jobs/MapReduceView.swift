@@ -50,7 +50,8 @@ final class MapReduceView: @unchecked Sendable {
     terminal.progress(
       progress.fraction,
       "map \(progress.mapsDone)/\(progress.maps), reduce \(progress.reducesDone)/"
-        + "\(progress.reduces), \(progress.workers) workers\(lost), \(rate) MB/s\(left)")
+        + "\(progress.reduces), \(progress.workers) workers\(lost), \(progress.rowsDone) rows, "
+        + "\(rate) MB/s\(left)")
   }
 
   /// Says how to start workers when there have been none for a second.

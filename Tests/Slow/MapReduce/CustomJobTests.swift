@@ -20,6 +20,8 @@ let customJobs = {
   jobs.register(Slow.self)
   jobs.register(Witness.self)
   jobs.register(Versioned.self)
+  jobs.registerSales(PlainForm.self)
+  jobs.registerSales(CodableForm.self)
   return jobs
 }()
 
@@ -173,6 +175,25 @@ struct CustomJobTests {
     }
     configuration.faultInjections = [FaultInjection(worker: 0, mapsDone: 4, signal: SIGKILL)]
     let (disturbed, summary) = try run(configuration)
+    #expect(disturbed == expected)
+    #expect(summary.workersLost == 1)
+  }
+
+  @Test(
+    "plain records give the bytes of Codable, on threads and on workers of which one is killed",
+    arguments: RandomSales.jobs.indices)
+  func plainRecords(index: Int) throws {
+    let folder = try TemporaryFolder()
+    var plain = try RandomSales.configure(
+      RandomSales.jobs[index], seed: UInt64(index), rows: 2000, in: folder)
+    plain.splitBytes = 1 << 16
+    let expected = try parts(plain.with { $0.job += "-codable" })
+    #expect(expected.count > 200)
+    plain.job += "-plain"
+    #expect(try parts(plain) == expected)
+    plain.workers = 2
+    plain.faultInjections = [FaultInjection(worker: 0, mapsDone: 2, signal: SIGKILL)]
+    let (disturbed, summary) = try run(plain)
     #expect(disturbed == expected)
     #expect(summary.workersLost == 1)
   }

@@ -33,6 +33,7 @@
       var job = JobConfiguration(
         job: "collect", inputs: [try folder.write("in", text)], output: folder.file("out"))
       job.overwrites = true
+      job.table.absentProperties = ["note", "time", "share", "paid", "size"]
       var registries = [JobRegistry(), JobRegistry()]
       registries[0].register(Collect<PlainVisit>.self)
       registries[1].register(Collect<FastVisit>.self)

@@ -10,6 +10,7 @@ package enum PipePhase: String, CaseIterable, Sendable {
     let whole = try jobs.code(job)
     var code = whole
     code.order = .sorted
+    code.keepsInputOrder = { _ in false }
     switch self {
     case .map:
       code.rowFormat = nil

@@ -48,21 +48,10 @@ extension TableJoin: TableJob {
 
   /// The pairs of the small table, if there is one. Its own map tasks still report its faults.
   func broadcast(_ setup: JobSetup, _ files: [InputFile], memoryBytes: Int) throws -> [UInt8] {
-    let sides = setup.tables.map { table in
-      InputSplit(segments: files.filter { table.sources.contains($0.source) }.map(\.segment))
-    }
-    let small = sides[0].byteCount < sides[1].byteCount ? 0 : 1
-    // Every map task builds the hash table again, so it must be small beside a split too.
-    let limit = min(memoryBytes / 16, 16 << 20)
-    guard sides[small].byteCount <= min(limit, sides[1 - small].byteCount / 4) else { return [] }
-    let context = try MapContext(
-      sampling: JobCode(Self.self), InputAccess(encoding: setup.encoding), windowBytes: 512 << 10)
     let plan = try JoinPlan(setup.tables, keepsUnmatched: keepsUnmatched)
-    let mapper = TableMapper(context, setup.tables, try JoinMapper(plan, context.work))
-    mapper.begin(sides[small])
-    while let log = context.work.log, log.byteCount <= limit, let hasMore = try? mapper.step() {
-      if !hasMore { return try log.sortedRecords() + [UInt8(small)] }
+    let small = try SmallTable(setup, files, memoryBytes: memoryBytes, of: JobCode(Self.self)) {
+      TableMapper($1, setup.tables, try JoinMapper(plan, $1.work))
     }
-    return []
+    return small?.broadcast ?? []
   }
 }

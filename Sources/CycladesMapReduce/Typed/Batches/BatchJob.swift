@@ -80,24 +80,22 @@ public struct BatchColumn: Hashable, Sendable {
 extension JobRegistry {
   /// Registers a job on batches, replacing any job of the same name.
   @inlinable public mutating func register<Job: BatchJob>(_ job: Job.Type) {
-    register(job, fields: BatchColumns.names(Job.columns), isOnBatches: true) { arguments in
-      let task = TypedTask(try Job(arguments: arguments))
-      return task.code { work, joinKeys in
-        let totals = try BatchTotals<Job>(work, joinKeys: joinKeys)
-        var map = TypedMap { try totals.flush(isLast: $0) }
-        map.batch = { reader in
-          guard try totals.columns.load(reader) else { return }
-          totals.sink.joinKeys?.begin(nil)
-          var output = BatchOutput(totals)
-          try task.state.job.map(ColumnBatch(totals.columns), into: &output)
-        }
-        map.secondRow = { reader in
-          try totals.sink.map(reader) {
-            try task.state.job.map(second: reader.decode(Job.SecondRow.self), emit: $0)
+    let description = TypedDescription(job, fields: BatchColumns.names(Job.columns))
+    add(
+      JobCode(description) { setup in
+        let task = try TypedTask<Job>(setup)
+        return task.code { work in
+          let totals = try BatchTotals<Job>(work, joinKeys: setup.joinKeys)
+          var map = TypedMap(flush: { try totals.flush(isLast: $0) }) { reader in
+            guard try totals.columns.load(reader) else { return }
+            totals.sink.begin(nil)
+            var output = BatchOutput(totals)
+            try task.state.job.map(ColumnBatch(totals.columns), into: &output)
+            if totals.sink.overflow.take() { throw MapReduceError.overflow }
           }
+          map.second = try task.secondTable(into: totals.sink)
+          return map
         }
-        return map
-      }
-    }
+      })
   }
 }

@@ -56,6 +56,7 @@ public struct BatchOutput<Job: BatchJob>: ~Copyable {
       known += 1
     }
     rowCount += count
+    let overflow = sink.overflow
     try unsafe values.withUnsafeMutableBufferPointer { totals in
       for row in 0..<count {
         guard let next = try value(row) else { continue }
@@ -63,6 +64,7 @@ public struct BatchOutput<Job: BatchJob>: ~Copyable {
         if var sum = unsafe total.pointee.take() {
           Job.combine(&sum, next)
           unsafe total.pointee = sum
+          if overflow.take() { throw sink.overflowError(at: key(row)) }
         } else {
           unsafe total.pointee = next
         }
@@ -74,7 +76,7 @@ public struct BatchOutput<Job: BatchJob>: ~Copyable {
   @inlinable func flush(isLast: Bool) throws {
     let bytes = columns.groupBytes + keys.count * (MemoryLayout<Job.Value?>.stride + 48)
     if isLast || bytes > 16 << 20 || !_isPOD(Job.Value.self) && rowCount > 1 << 16 {
-      sink.joinKeys?.begin(nil)
+      sink.begin(nil)
       for index in keys.indices {
         if let total = values[index] { try sink.emit(keys[index], total) }
       }

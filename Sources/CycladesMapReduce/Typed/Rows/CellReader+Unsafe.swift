@@ -24,7 +24,7 @@ internal import FoundationEssentials
   let tree = ValueTree()
   private let slots: UnsafeMutablePointer<Slot>
   private let shapes: [ValueShape?]
-  private let hasDefaultMissing: Bool
+  let hasDefaultMissing: Bool
 
   private enum Source: UInt8 {
     /// CSV, and the names of folders.
@@ -79,8 +79,7 @@ internal import FoundationEssentials
   }
 
   @inline(__always) private func isValid(_ column: cyc_column) -> Bool {
-    guard let validity = unsafe column.validity else { return true }
-    return unsafe validity[number &>> 3] &>> UInt8(number & 7) & 1 != 0
+    unsafe column.isValid(number)
   }
 
   /// Lets `row` read the cell as text.
@@ -210,9 +209,19 @@ internal import FoundationEssentials
     return value
   }
 
+  /// The cells that are `true` or `false`. The others are null. Nil if the column has another type.
+  func booleans(_ cell: Int) -> cyc_column? {
+    guard hasDefaultMissing else { return nil }
+    if let type = batch.types[cell] {
+      return unsafe type.kind == .boolean ? slots[cell].stored : nil
+    }
+    let cells = unsafe cyc_cells(first: batch.cells + cell, stride: UInt32(batch.width))
+    return unsafe loading { unsafe cyc_parse_booleans(batch.rows.raw, cells) }
+  }
+
   // MARK: Numbers
 
-  @inline(__always) private func numbers(_ cell: Int) throws -> cyc_column {
+  @inline(__always) func numbers(_ cell: Int) throws -> cyc_column {
     try unsafe slots[cell].numbers ?? loadNumbers(cell)
   }
 
@@ -251,12 +260,8 @@ internal import FoundationEssentials
 
   /// An exact number of at most 38 digits.
   @inline(__always) private func fixed(_ cell: Int) throws -> FixedDecimal? {
-    let column = try unsafe numbers(cell)
-    let scale = unsafe column.scales.map { unsafe Int($0[number]) } ?? Int(column.scale)
-    if scale >= 0, unsafe isValid(column) {
-      return unsafe FixedDecimal(mantissa: column.exact(number), scale: scale)
-    }
-    return try irregular(cell) { try row.number(cell)?.trimmed.fixed }
+    try unsafe numbers(cell).number(number)
+      ?? irregular(cell) { try row.number(cell)?.trimmed.fixed }
   }
 
   /// The same for an integer. The shortest decimal of a large float is another integer than its value.
@@ -267,7 +272,7 @@ internal import FoundationEssentials
     return Int128(exactly: value).map { FixedDecimal(mantissa: $0, scale: 0) }
   }
 
-  @inline(__always) private func holdsFloats(_ cell: Int) -> Bool {
+  @inline(__always) func holdsFloats(_ cell: Int) -> Bool {
     unsafe slots[cell].source == .stored && batch.types[cell]?.kind == .float
   }
 
@@ -355,12 +360,20 @@ internal import FoundationEssentials
     return unsafe slots[cell].dates.unsafelyUnwrapped
   }
 
+  /// The instants of the common form, and their scale.
+  func dates(_ cell: Int) throws -> (column: cyc_column, scale: Int?) {
+    try unsafe (slots[cell].dates ?? loadDates(cell), slots[cell].dateScale)
+  }
+
   func date(_ cell: Int) throws -> Date {
-    if !hasCheckedCalendar {
-      _ = try irregular(nil) { try JobZone.current?.checkDefaultCalendar() }
-      hasCheckedCalendar = true
-    }
+    try checkCalendar()
     return try instant(cell)
+  }
+
+  func checkCalendar() throws {
+    guard !hasCheckedCalendar else { return }
+    _ = try irregular(nil) { try JobZone.current?.checkDefaultCalendar() }
+    hasCheckedCalendar = true
   }
 
   @safe @exclusivity(unchecked) private var hasCheckedCalendar = false
@@ -368,7 +381,7 @@ internal import FoundationEssentials
   private var calendars: [Int: Zone?] = [:]
 
   /// The zone in which an instant has its day.
-  private func calendar(_ cell: Int) throws -> Zone? {
+  func calendar(_ cell: Int) throws -> Zone? {
     guard batch.zone == nil, let own = batch.types[cell]?.zone, !own.isEmpty, own != "UTC" else {
       return batch.zone
     }
@@ -393,12 +406,7 @@ internal import FoundationEssentials
       }
       return Date(date, zone: batch.zone)
     }
-    let value = unsafe column.exact(number)
-    if let scale = unsafe slots[cell].dateScale { return Date(units: value, scale: scale) }
-    // See `written` in time.c.
-    return Date(
-      seconds: Int(truncatingIfNeeded: value >> 62),
-      nanoseconds: Int(truncatingIfNeeded: value >> 32) & 0x3FFF_FFFF)
+    return unsafe Date(instant: column.exact(number), scale: slots[cell].dateScale)
   }
 
   private func duration(_ cell: Int) throws -> Duration? {
@@ -477,6 +485,7 @@ internal import FoundationEssentials
       }
       return try checked(value, "an integer that fits its property")
     case .float: return try checked(Float(fitting: double(cell)), "a number that fits its property")
+    case .fixedDecimal: return try checked(fixed(cell)?.inRange, "a number of at most 38 digits")
     case .duration: return try checked(duration(cell), "a duration")
     case .day: return sameType(try Day(instant(cell), in: calendar(cell)))
     case .url where isLiteral(cell) == true && isComposite(cell),
@@ -559,6 +568,18 @@ internal import FoundationEssentials
 }
 
 extension cyc_column {
+  @inline(__always) func isValid(_ row: Int) -> Bool {
+    guard let validity = unsafe validity else { return true }
+    return unsafe validity[row &>> 3] &>> UInt8(truncatingIfNeeded: row & 7) & 1 != 0
+  }
+
+  /// Nil for a null, and for a number that is too long.
+  @inline(__always) func number(_ row: Int) -> FixedDecimal? {
+    let scale = unsafe scales.map { unsafe Int($0[row]) } ?? Int(scale)
+    return unsafe scale >= 0 && isValid(row)
+      ? FixedDecimal(mantissa: exact(row), scale: scale) : nil
+  }
+
   @inline(__always) func exact(_ row: Int) -> Int128 {
     unsafe values.assumingMemoryBound(to: Int128.self)[row]
   }

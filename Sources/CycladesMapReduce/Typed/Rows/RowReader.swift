@@ -1,7 +1,5 @@
-public import CycladesState
-
 /// Decodes the rows of one file into a job's type, whose properties it binds to columns once.
-@usableFromInline final class RowReader: FieldDecoder {
+@usableFromInline final class RowReader {
   @usableFromInline let cells: CellReader
   /// The cell of each of the request's properties; -1 if the file has no such column.
   @usableFromInline let bound: [Int]
@@ -19,8 +17,10 @@ public import CycladesState
   private var others: [String: Int] = [:]
   private var suspected: Set<String> = []
   private let isJSON: Bool
+  let memory: PairMemory
 
-  init(_ batch: TableBatch, keyType: Any.Type?) throws {
+  init(_ batch: TableBatch, keyType: Any.Type?, memory: PairMemory) throws {
+    self.memory = memory
     let row = batch.row
     let names = ColumnNames(row.names)
     cells = CellReader(batch)
@@ -54,10 +54,27 @@ public import CycladesState
     direct.reset()
   }
 
-  @inlinable @inline(__always) func decode<Row: Decodable>(_ type: Row.Type) throws -> Row {
-    do { return try readsLines ? decodeLine(type) : Row(from: decoder) } catch {
+  @inlinable @inline(__always) func decode<Row: Decodable>(_ type: Row.Type, row number: Int) throws
+    -> Row
+  {
+    move(to: number)
+    let row: Row
+    do { row = try readsLines ? decodeLine(type) : Row(from: decoder) } catch {
       throw explain(error)
     }
+    try checkDoubt()
+    return row
+  }
+
+  @usableFromInline func checkDoubt() throws {
+    if cells.doubt != nil, let doubt = cells.doubt.take() { throw doubt }
+  }
+
+  /// Makes a row bad. An overflow, or a doubt that its `init(from:)` has caught, ends the job instead.
+  @usableFromInline func reject(_ number: Int, _ error: any Error) {
+    let hasOverflowed = memory.overflow.take() && (error as? MapReduceError)?.code != .input
+    cells.batch.reject(
+      number, cells.doubt.take() ?? (hasOverflowed ? MapReduceError.overflow : error))
   }
 
   @usableFromInline var decoder: any Decoder { RowDecoder(reader: self) }
@@ -101,6 +118,17 @@ public import CycladesState
     do { return try cells.value(Value.self, cell) } catch { throw naming(position, error) }
   }
 
+  /// Whether an optional property is nil because of its cell.
+  func isNil(at position: Int, _ leaf: Leaf) -> Bool {
+    let asText = leaf.kind == .string || leaf.kind == .enumeration || leaf.kind == .uuid
+    guard isFound[position], bound[position] < 0 || cells.isNil(bound[position], asText: asText)
+    else {
+      return false
+    }
+    noteNil()
+    return true
+  }
+
   @usableFromInline func noteNil() { cells.gaps.hasNil = true }
 
   @usableFromInline func loadDirect(_ position: Int, as type: Any.Type) {
@@ -109,8 +137,10 @@ public import CycladesState
 
   /// Whether a JSON object lacks a key that the file's first objects lack too.
   @usableFromInline func lacksKey(_ cell: Int) -> Bool {
-    isJSON && cells.isAbsent(cell) && cells.row.columns[cell] == nil
+    mayLackKey(cell) && cells.isAbsent(cell)
   }
+
+  func mayLackKey(_ cell: Int) -> Bool { isJSON && cells.row.columns[cell] == nil }
 
   /// Notes whether the file has the column of an optional property.
   @usableFromInline func lookFor(_ position: Int) {
@@ -141,6 +171,9 @@ public import CycladesState
     guard let error = error as? MapReduceError else { return error }
     return MapReduceError(error.code, "\(error.message) (property \(property))", cause: error.cause)
   }
+
+  /// Lets the keys of a struct stand for other columns than those of their names.
+  func alias(_ cells: [String: Int]) { others = cells }
 
   /// The cell of a key that is not among the properties, or -1.
   func cell(of key: String) -> Int {

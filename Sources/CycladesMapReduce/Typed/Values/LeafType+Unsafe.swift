@@ -3,6 +3,7 @@ internal import FoundationEssentials
 /// How a Swift type is coded, if not by its own `Codable` methods alone.
 enum LeafType: UInt8 {
   case string, signed, unsigned, double, float, boolean, date, day, decimal, data, url, duration
+  case fixedDecimal
   /// Collections whose order is arbitrary.
   case set, dictionary
   case other
@@ -20,6 +21,7 @@ enum LeafType: UInt8 {
       (.string, [String.self]), (.double, [Double.self]), (.float, [Float.self]),
       (.boolean, [Bool.self]), (.date, [Date.self]), (.day, [Day.self]), (.decimal, [Decimal.self]),
       (.data, [Data.self]), (.url, [URL.self]), (.duration, [Duration.self]),
+      (.fixedDecimal, [FixedDecimal.self]),
     ]
     return Dictionary(
       uniqueKeysWithValues: types.flatMap { leaf, all in all.map { (ObjectIdentifier($0), leaf) } })

@@ -4,8 +4,17 @@ internal import FoundationEssentials
 
 extension Date {
   /// The instant of so many units since 1970.
-  init(units: Int128, scale: Int) {
-    guard scale <= 9, abs(units) < 1 << 100 else {
+  @inline(__always) init(units: Int128, scale: Int) {
+    let narrow = Int(truncatingIfNeeded: units)
+    guard scale == 6, Int128(narrow) == units, narrow >= 0 else {
+      self.init(anyUnits: units, scale: scale)
+      return
+    }
+    self.init(seconds: narrow / 1_000_000, fraction: Double(narrow % 1_000_000) / 1e6)
+  }
+
+  @inline(never) private init(anyUnits units: Int128, scale: Int) {
+    guard scale <= 9, Int(exactly: units) != nil || abs(units) < 1 << 100 else {
       self.init(timeIntervalSince1970: units < 0 ? -.infinity : .infinity)
       return
     }
@@ -13,8 +22,7 @@ extension Date {
     for _ in 0..<scale { unit &*= 10 }
     if let narrow = Int(exactly: units) {
       // A division by a constant is a multiplication.
-      seconds =
-        scale == 6 ? narrow / 1_000_000 : scale == 9 ? narrow / 1_000_000_000 : narrow / unit
+      seconds = scale == 0 ? narrow : scale == 9 ? narrow / 1_000_000_000 : narrow / unit
       rest = narrow &- seconds &* unit
     } else {
       let parts = units.quotientAndRemainder(dividingBy: Int128(unit))
@@ -22,6 +30,17 @@ extension Date {
     }
     if rest < 0 { (seconds, rest) = (seconds - 1, rest + unit) }
     self.init(seconds: seconds, fraction: Double(rest) / Double(unit))
+  }
+
+  /// A value of a column of instants, whose scale is nil for written dates; see `written` in time.c.
+  @inline(__always) init(instant value: Int128, scale: Int?) {
+    if let scale {
+      self.init(units: value, scale: scale)
+    } else {
+      self.init(
+        seconds: Int(truncatingIfNeeded: value >> 62),
+        nanoseconds: Int(truncatingIfNeeded: value >> 32) & 0x3FFF_FFFF)
+    }
   }
 
   /// As DuckDB and PostgreSQL write it.

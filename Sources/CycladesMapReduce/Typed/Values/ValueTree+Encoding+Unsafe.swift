@@ -36,6 +36,9 @@ extension ValueTree {
     case .date: set(node, .date, double: (sameType(value) as Date).timeIntervalSinceReferenceDate)
     case .day: set(node, text: (sameType(value) as Day).description)
     case .decimal: set(node, decimal: sameType(value))
+    case .fixedDecimal:
+      let number = (sameType(value) as FixedDecimal).trimmed
+      set(node, .number, bits: number.mantissa, scale: number.scale)
     case .data: set(node, .binary, bytes: [UInt8](sameType(value) as Data).rawSpan)
     case .url: set(node, text: (sameType(value) as URL).absoluteString)
     case .duration: set(node, .duration, bits: (sameType(value) as Duration).attoseconds)

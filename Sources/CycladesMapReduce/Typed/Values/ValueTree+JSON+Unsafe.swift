@@ -97,7 +97,7 @@ extension ValueTree {
     case .boolean: write(own.bits == 0 ? "false" : "true")
     case .number:
       let small = own.scale == 0 ? Int(exactly: own.bits) : nil
-      write(small?.description ?? BigDecimal(own.bits, scale: Int(own.scale)).description)
+      write(small?.description ?? FixedDecimal(mantissa: own.bits, scale: Int(own.scale)).digits)
     case .digits: output.append(bytes(own.bytes))
     case .double, .float, .decimal:
       var text =

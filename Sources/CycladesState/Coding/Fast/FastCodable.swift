@@ -25,30 +25,3 @@ extension FastCodable {
       fastRead: { bytes in FastDecoder.decode(bytes) })
   }
 }
-
-/// A struct that can be read from named fields, such as the cells of a row in a typed MapReduce job.
-/// The macro `@FastCodable` adds this conformance.
-public protocol FieldDecodable: Decodable {
-  /// The names of the fields.
-  static var fieldNames: [String] { get }
-
-  /// Reads the fields by their positions in ``fieldNames``.
-  init(decodingFields fields: some FieldDecoder) throws
-
-  /// Whether `init(from:)` comes from a protocol extension, and must be used instead.
-  static var inheritsDecoding: Bool { get }
-}
-
-extension FieldDecodable {
-  /// False by default.
-  public static var inheritsDecoding: Bool { false }
-}
-
-/// Supplies the fields of a ``FieldDecodable`` type.
-public protocol FieldDecoder {
-  /// Reads a field.
-  func decode<Value: Decodable>(_ type: Value.Type, at position: Int) throws -> Value
-
-  /// Reads a field that may be absent.
-  func decode<Value: Decodable>(_ type: Value?.Type, at position: Int) throws -> Value?
-}

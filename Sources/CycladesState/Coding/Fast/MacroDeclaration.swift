@@ -6,9 +6,9 @@
   /// type's body rename and omit fields as usual. A field may be of any `Codable` type. Methods
   /// of `Codable` that a protocol extension provides stay in use, at their own speed.
   @attached(
-    extension, conformances: FastCodable, FieldDecodable,
+    extension, conformances: FastCodable,
     names: named(fastEncode(to:)),
-    named(init(fastDecoding:)), named(fieldNames), named(init(decodingFields:)), named(encode(to:)),
+    named(init(fastDecoding:)), named(encode(to:)),
     named(init(from:)), named(CodingKeys), named(init(decodingMembersFrom:)),
     named(inheritsEncoding), named(inheritsDecoding))
   @attached(

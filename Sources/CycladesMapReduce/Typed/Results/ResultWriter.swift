@@ -5,37 +5,55 @@ internal import CycladesReplication
 /// binary rows of a round.
 @usableFromInline final class ResultWriter {
   private(set) var columns: [OutputColumn] = []
-  private let tree = ValueTree()
+  let tree = ValueTree()
   private let rows: RowWriter
   /// Of the key and the value, if they are written as typed columns.
   private let shapes: [ValueShape]?
   private var typed: BatchWriter?
-  private var fields: [StoredType] = []
+  /// The next batch of `typed`.
+  private(set) var cells: [ResultCells] = []
+  /// The key and the value, if their columns are set for a whole batch at once.
+  @usableFromInline let plain: [PlainSide?]
+  /// Whether results are gathered into batches.
+  @usableFromInline let hasBatches: Bool
   private let isBinary: Bool
   @safe @exclusivity(unchecked) private var scratch: [UInt8] = []
-  @safe @exclusivity(unchecked) private var packed: [UInt8] = []
 
   private static let names = ["key", "value"]
 
-  init<Job: TypedJob>(_: Job.Type, _ setup: JobSetup) throws {
+  /// The rows of a batch. Its end depends on the rows alone, so that equal rows give equal Parquet files.
+  @inlinable static var capacity: Int { 1024 }
+
+  @usableFromInline init(
+    _ name: String, _ layout: ResultLayout, key: any Codable.Type, value: any Codable.Type,
+    _ typedSetup: TypedSetup
+  ) throws {
+    let (setup, types) = (typedSetup.job, [key, value])
     isBinary = setup.tableOutput == nil && setup.format == .pairs
-    let places = Job.resultLayout.decimalPlaces
+    let places = layout.decimalPlaces
     guard (0...38).contains(places ?? 0) else {
-      throw MapReduceError(.usage, "the decimalPlaces of '\(Job.name)' must be 0 to 38")
+      throw MapReduceError(.usage, "the decimalPlaces of '\(name)' must be 0 to 38")
     }
     func probe() -> [ValueShape] {
-      [
-        ShapeProbe.shape(of: Job.Key.self, decimalPlaces: places ?? 18),
-        ShapeProbe.shape(of: Job.Output.self, decimalPlaces: places ?? 18),
-      ]
+      types.map {
+        $0 == NoKey.self ? .record([]) : ShapeProbe.shape(of: $0, decimalPlaces: places ?? 18)
+      }
     }
     let isParquet = setup.tableOutput?.isParquet == true
-    guard let shapes = places != nil ? probe() : isParquet ? Self.typedPair(probe()) : nil else {
+    // These are the same as columns as they are in JSON, and so can be written in batches.
+    let areSimple = types.allSatisfy {
+      [.signed, .unsigned, .boolean, .string, .fixedDecimal].contains(Leaf($0, at: 0)?.kind)
+    }
+    guard
+      let shapes = places != nil || areSimple ? probe() : isParquet ? Self.typedPair(probe()) : nil
+    else {
       shapes = nil
-      columns = zip(Self.names, [Job.Key.self, Job.Output.self] as [Any.Type]).map {
+      columns = zip(Self.names, types).map {
         OutputColumn(result: $0, .of($1))
       }
       rows = setup.writer(columns)
+      plain = [nil, nil]
+      hasBatches = false
       return
     }
     self.shapes = shapes
@@ -43,12 +61,13 @@ internal import CycladesReplication
       if case .record(let members) = shape { members } else { [(name: name, shape: shape)] }
     }
     rows = setup.writer(
-      all.map { OutputColumn(result: $0.name, $0.shape.storedType) })
+      all.map { OutputColumn(result: $0.name, $0.shape.storedType) }, hasShortEscapes: places == nil
+    )
     columns = rows.columns
-    fields = columns.map { rows.omitsKeys ? $0.type : Self.printedType($0.type) }
-    typed = BatchWriter(
-      fields.map { .value($0) },
-      columns.indices.map { ResultColumn(output: columns[$0], field: $0) })
+    plain = try zip(types, shapes).map { try PlainSide($0, $1) }
+    hasBatches = !isBinary
+    cells = columns.map { ResultCells(rows.omitsKeys ? $0.type : Self.printedType($0.type)) }
+    typed = BatchWriter([], columns.indices.map { ResultColumn(output: columns[$0], field: $0) })
   }
 
   /// The shapes of the columns `key` and `value`, if one has a type in Parquet that JSON would lose.
@@ -74,6 +93,7 @@ internal import CycladesReplication
     [.decimal, .nested, .binary].contains(type.kind) ? .text : type
   }
 
+  /// Writes a result that is no part of a batch.
   @usableFromInline func write<Key: Encodable, Value: Encodable>(
     _ key: Key, _ value: Value, into output: inout ReduceOutput
   ) throws {
@@ -83,47 +103,66 @@ internal import CycladesReplication
       try tree.encode(key, at: pair.key)
       try tree.encode(value, at: pair.value)
       if isBinary { return try writeBinary(pair.key, pair.value, &output) }
-      guard let typed else {
-        try writeCell(0, pair.key, &output)
-        try writeCell(1, pair.value, &output)
-        rows.end(&output.text)
-        return output.endRecord()
-      }
-      packed.removeAll(keepingCapacity: true)
-      try forEachColumn(pair.key, pair.value) { try pack($0, $1, as: fields[$2]) }
-      typed.append(packed.rawSpan)
+      try writeCell(0, pair.key, &output)
+      try writeCell(1, pair.value, &output)
     } catch {
-      throw MapReduceError(
-        .output, "cannot write the result for the key \(tree.excerpt(of: pair.key)): \(error)")
+      throw unwritable(key, error)
     }
-    try typed?.endRow(into: &output)
+    rows.end(&output.text)
+    output.endRecord()
   }
 
-  /// Adds the key to an error of the job's own.
-  @usableFromInline func failure(_ error: any Error, at key: some Encodable) -> any Error {
-    let wrapped = MapReduceError(wrapping: error)
-    guard !(error is MapReduceError || error is AttemptFailed), wrapped.code == .job,
-      let node = try? tree.replace(with: key)
-    else { return error }
-    return MapReduceError(
-      .job, "the job failed in reduce, at the key \(tree.excerpt(of: node))", cause: error)
+  /// Sets a row's cells of the sides that are not plain, and returns the bytes of their text.
+  @usableFromInline func setCodedCells<Key: Encodable, Value: Encodable>(
+    _ key: Key, _ value: Value, row: Int
+  ) throws -> Int {
+    tree.removeAll()
+    var byteCount = 0
+    do {
+      let pair = (
+        key: plain[0] == nil ? tree.add() : nil, value: plain[1] == nil ? tree.add() : nil
+      )
+      if let node = pair.key { try tree.encode(key, at: node) }
+      if let node = pair.value { try tree.encode(value, at: node) }
+      try forEachColumn(pair.key, pair.value) { byteCount += try set(cells[$2], row, to: $0, $1) }
+    } catch {
+      throw unwritable(key, error)
+    }
+    return byteCount
   }
 
-  func finish(_ output: inout ReduceOutput) throws { try typed?.flush(into: &output) }
+  /// Writes the batch whose cells are set.
+  func write(rowCount: Int, into output: inout ReduceOutput) throws {
+    defer { for column in cells { column.removeAll() } }
+    try typed?.write(cells.map(\.column), rowCount: rowCount, with: rows, into: &output)
+  }
 
-  /// Calls `body` with the node, the shape and the index of each column.
+  func unwritable(_ key: some Encodable, _ error: any Error) -> MapReduceError {
+    let result = key is NoKey ? "a result" : "the result for the key \(ValueTree.excerpt(of: key))"
+    return MapReduceError(.output, "cannot write \(result): \(error)")
+  }
+
+  /// The shapes of the columns of the key or the value.
+  func memberShapes(of side: Int) -> [ValueShape] {
+    guard case .record(let members) = shapes?[side] else { return [shapes?[side] ?? .json] }
+    return members.map(\.shape)
+  }
+
+  /// Calls `body` with the node, the shape and the index of each column of the sides that are given.
   private func forEachColumn(
-    _ key: Int32, _ value: Int32, _ body: (Int32?, ValueShape, Int) throws -> Void
+    _ key: Int32?, _ value: Int32?, _ body: (Int32?, ValueShape, Int) throws -> Void
   ) throws {
     var column = 0
     for side in 0..<2 {
       let (node, shape) = (side == 0 ? key : value, shapes?[side] ?? .json)
       guard case .record(let members) = shape else {
-        try body(node, shape, column)
+        if let node { try body(node, shape, column) }
         column += 1
         continue
       }
-      try tree.forEachMember(of: node, members) { try body($0, members[$1].shape, column + $1) }
+      if let node {
+        try tree.forEachMember(of: node, members) { try body($0, members[$1].shape, column + $1) }
+      }
       column += members.count
     }
   }
@@ -157,15 +196,23 @@ internal import CycladesReplication
     output.endRecord()
   }
 
-  /// Appends a field in the form of `packing.h`.
-  private func pack(_ node: Int32?, _ shape: ValueShape, as type: StoredType) throws {
-    let tree = tree
-    guard let node, tree[node].kind != .null else { return packed.append(0) }
-    if type.layout == CYC_FLOAT {
-      packed.append(1)
-      return packed.append(word: try tree.float(node).bitPattern)
+  /// Sets a cell, and returns the bytes of its text.
+  @discardableResult func set(
+    _ cells: ResultCells, _ row: Int, to node: Int32?, _ shape: ValueShape
+  )
+    throws -> Int
+  {
+    let (tree, type) = (tree, cells.type)
+    guard let node, tree[node].kind != .null else {
+      cells.setNull(row)
+      return 0
     }
-    if type.layout == CYC_EXACT { return pack(exact: try tree.exact(node, as: type)) }
+    guard type.layout == CYC_BYTES else {
+      try type.layout == CYC_FLOAT
+        ? cells.set(row, double: tree.float(node))
+        : cells.set(row, exact: tree.exact(node, as: type))
+      return 0
+    }
     scratch.removeAll(keepingCapacity: true)
     var isLiteral = false
     switch (shape, tree[node].kind) {
@@ -179,16 +226,8 @@ internal import CycladesReplication
       try tree.writeJSON(node, printsDurations: true, into: &scratch)
       isLiteral = true
     }
-    packed.append(varint: UInt128(1 + 2 * scratch.count + (isLiteral ? 1 : 0)))
-    packed += scratch
-  }
-
-  private func pack(exact value: Int128) {
-    let count = max(1, (135 - (value < 0 ? ~value : value).leadingZeroBitCount) / 8)
-    packed.append(UInt8(value < 0 ? 0x7F - count : 0x80 + count))
-    for index in (0..<count).reversed() {
-      packed.append(UInt8(truncatingIfNeeded: value >> (8 * index)))
-    }
+    cells.set(row, bytes: scratch.rawSpan, isLiteral: isLiteral)
+    return scratch.count
   }
 }
 
