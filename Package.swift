@@ -488,7 +488,7 @@ if extras.contains("benchmarks") {
       core + ["CountAllocations", "CycladesPaxos", "CycladesStore", logging]),
     program("Benchmarks/store-client", ["CycladesClient"]),
     program("Benchmarks/store-latency"),
-    program("Benchmarks/table-jobs", ["CycladesMapReduce", "FastCodableMacro"], macro),
+    program("Benchmarks/table-jobs", ["CycladesMapReduce"]),
     program("Benchmarks/transport-cyclades", ["CountAllocations", "CycladesTransport", logging]),
     program("Benchmarks/transport-load", ["CCycladesXXHash"]),
     program("Benchmarks/transport-raw", ["CCycladesLiburing"]),

@@ -114,9 +114,9 @@ bench-tables: build parquet ## Measure sixteen jobs on Parquet and CSV beside Du
 	@.ci/setup duckdb "$(TOOLS)/bench"
 	@$(BENCH_PYTHON) "$(TOOLS)/bench/bin/python3" Benchmarks/suite/tables_part.py $(ARGS)
 
-built-swift-jobs: build parquet built-macro
+built-swift-jobs: build parquet
 	@.ci/setup duckdb "$(TOOLS)/bench"
-	@$(call optimised,benchmarks macro,table-jobs)
+	@$(call optimised,benchmarks,table-jobs)
 
 bench-swift-jobs: built-swift-jobs ## Measure jobs in Swift beside the built-in ones, DuckDB and Polars; ARGS=--help.
 	@$(BENCH_PYTHON) "$(TOOLS)/bench/bin/python3" Benchmarks/suite/swift_jobs_part.py $(ARGS)

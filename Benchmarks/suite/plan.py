@@ -70,7 +70,7 @@ PARTS = {
     "typed": Step(
         swift_jobs_part.measure,
         350,
-        _built("table-jobs", has_macro=True) + " parquet",
+        _built("table-jobs") + " parquet",
         DUCKDB,
         "Jobs in Swift beside the built-in ones, DuckDB and Polars, with two threads.",
     ),

@@ -3,7 +3,7 @@
 import json
 import shutil
 import tempfile
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +11,7 @@ from rounds import output_of
 from servers import note
 
 FORMATS = ("parquet", "csv", "jsonl")
-ROWS = 1_000_000
+ROWS = 2_000_000
 RANK_ROUNDS = 10
 
 # A user has 100 events, in ten bursts with minutes between their events. Every page has a link.
@@ -22,6 +22,15 @@ TABLES = {
         from range({rows}) t(i)""",
     "users": "select i user_id, 'country-' || i % 50 country from range({rows} // 110) t(i)",
     "edges": "select i % ({rows} // 30) src, (hash(i) % ({rows} // 30))::bigint dst from range({rows} // 3) t(i)",
+    # Two years of sales, in which a few of 3,000 products are common. Half of the sales have a parcel.
+    "sales": """select i id, timestamp '2023-01-01' + to_seconds((hash(i, 1) % (730 * 86400))::bigint) sold_at,
+        (hash(i, 2) % 2000)::bigint store_id, (hash(i, 3) % ({rows} // 20))::bigint customer_id,
+        'article number ' || floor(3000 * pow(hash(i, 4) % 1000000 / 1e6, 3))::int product,
+        ['shop', 'web', 'phone', 'app'][1 + (hash(i, 5) % 4)::int] channel, (1 + hash(i, 6) % 9)::bigint quantity,
+        ((hash(i, 7) % 20000)::int * 0.01)::decimal(10, 2) unit_price from range({rows}) t(i)""",
+    "stores": "select i id, 'city-' || hash(i) % 300 city from range(1900) t(i)",
+    "parcels": """select 2 * i sale_id, 'carrier-' || hash(i) % 12 carrier from range({rows} // 2) t(i)
+        order by hash(i, 1)""",
 }
 
 
@@ -36,13 +45,24 @@ class Job:
 
 
 _SUM = "groupby --by city --sum amount"
+# Everyday jobs, each with `PlainRecord` and, as NAME-codable, with only `Codable` and Foundation.
+EVERYDAY = {
+    "revenue": Job("Sum of money by channel and month", "revenue", ("sales",)),
+    "bestsellers": Job("The three commonest strings of each group", "bestsellers", ("sales",)),
+    "customers": Job("Distinct count by day", "customers", ("sales",)),
+    "labels": Job("Join with a small table", "labels", ("stores", "sales")),
+    "deliveries": Job("Join with a large table", "deliveries", ("parcels", "sales")),
+}
+CODABLE = {f"{name}-codable": replace(job, title="The same with `Codable`") for name, job in EVERYDAY.items()}
 JOBS = {
+    **{name: job for pair in zip(EVERYDAY.items(), CODABLE.items(), strict=True) for name, job in pair},
+    "large": Job("Filter and compute, without a reduce", "large", ("sales",)),
+    "spending": Job("Three aggregates by an integer, 20 rows a group", "spending", ("sales",)),
     "sum": Job("Sum by a string", "sum", ("events",), _SUM),
-    "sum-macro": Job("The same with the macro and a combiner", "sum", ("events",), _SUM),
+    "sum-combined": Job("The same with a combiner", "sum", ("events",), _SUM),
     "sum-batches": Job("The same on batches", "sum", ("events",), _SUM),
     "sessions": Job("Sessions of users", "sessions", ("events",)),
-    "sessions-macro": Job("The same with the macro", "sessions", ("events",)),
-    "join": Job("Join of events with users", "join", ("users", "events"), "join --on user_id"),
+    "join": Job("Join of events with users, in `reduce`", "join", ("users", "events"), "join --on user_id"),
     "rank": Job(f"PageRank, {RANK_ROUNDS} rounds", "rank", ("edges",), f"pagerank --rounds {RANK_ROUNDS}"),
 }
 

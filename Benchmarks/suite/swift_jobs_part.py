@@ -11,7 +11,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 import tables
@@ -19,7 +19,7 @@ from command import positive, run_main
 from figures import CPU_SECONDS, RATIO, Figure, Run, Target, distinct, summary
 from rounds import Setup
 from servers import Failure, note
-from swift_jobs import FORMATS, JOBS, ROWS, Workspace
+from swift_jobs import CODABLE, EVERYDAY, FORMATS, JOBS, ROWS, Workspace
 
 PART = "typed"
 SWIFT, BUILT_IN = "Swift", "built in"
@@ -74,15 +74,27 @@ def measure(setup: Setup) -> list[Figure]:
 
 
 def targets(figures: list[Figure]) -> list[Target]:
-    def ratios(system: str, *jobs: str) -> list[float]:
-        own = [figure for figure in figures if (figure.part, figure.system, figure.metric) == (PART, system, RATIO)]
-        return [figure.value for figure in own if figure.workload.split()[0] in jobs]
+    own = [figure for figure in figures if (figure.part, figure.metric) == (PART, RATIO)]
+
+    def ratios(systems: Collection[str], jobs: Collection[str], kinds: Collection[str] = FORMATS) -> list[float]:
+        """For each workload, that of the fastest of these systems."""
+        least: dict[str, float] = {}
+        for figure in own:
+            job, kind = figure.workload.split()
+            if figure.system in systems and job in jobs and kind in kinds:
+                least[figure.workload] = min(figure.value, least.get(figure.workload, math.inf))
+        return list(least.values())
 
     found = []
-    for name, suffix, bound in (("plain Codable", "", 0.7), ("the macro and a combiner", "-macro", 1)):
-        if values := ratios("DuckDB", f"sum{suffix}", f"sessions{suffix}"):
-            found.append(Target(f"DuckDB's CPU time over Swift's with {name}", statistics.geometric_mean(values), bound))
-    if values := ratios(BUILT_IN, "sum-batches"):
+    name = "The faster peer's CPU time over Swift's"
+    if values := ratios(PEERS, EVERYDAY):
+        found.append(Target(f"{name}: geometric mean", statistics.geometric_mean(values), 1))
+        found.append(Target(f"{name}: lowest job", min(values), 0.4))
+    if values := ratios(PEERS, EVERYDAY, ["csv"]):
+        found.append(Target(f"{name} on CSV: geometric mean", statistics.geometric_mean(values), 1.15))
+    if values := ratios(PEERS, CODABLE):
+        found.append(Target(f"{name} with Codable: geometric mean", statistics.geometric_mean(values), 0.32))
+    if values := ratios([BUILT_IN], ["sum-batches"]):
         found.append(Target("CPU time of the sum on batches over the built-in one", 1 / min(values), 1.5, False))
     return found
 

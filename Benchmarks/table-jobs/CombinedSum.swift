@@ -1,18 +1,15 @@
 import CycladesMapReduce
-import FastCodableMacro
 
-#if Macros
-  struct CombinedSum: CombiningTypedJob {
-    @FastCodable struct Row { var city: String, amount: Int }
+struct CombinedSum: CombiningTypedJob {
+  struct Row: PlainRecord { var city: String, amount: Int }
 
-    static let name = "sum-macro"
+  static let name = "sum-combined"
 
-    init(arguments: [String]) {}
+  init(arguments: [String]) {}
 
-    func map(_ row: Row, emit: (String, Int) throws -> Void) throws {
-      try emit(row.city, row.amount)
-    }
-
-    static func combine(_ total: inout Int, _ amount: Int) { total += amount }
+  func map(_ row: Row, emit: (String, Int) throws -> Void) throws {
+    try emit(row.city, row.amount)
   }
-#endif
+
+  static func combine(_ total: inout Int, _ amount: Int) { total += amount }
+}

@@ -3,7 +3,7 @@ import CycladesMapReduce
 struct Page: Codable { var rank: Double, links: [Int] }
 
 struct Links: TypedJob {
-  struct Row: Decodable { var src: Int, dst: Int }
+  struct Row: PlainRecord { var src: Int, dst: Int }
 
   static let name = "links"
 

@@ -1,7 +1,7 @@
 import CycladesMapReduce
 
 struct PlainSum: TypedJob {
-  struct Row: Decodable { var city: String, amount: Int }
+  struct Row: PlainRecord { var city: String, amount: Int }
 
   static let name = "sum"
 

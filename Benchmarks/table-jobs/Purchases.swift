@@ -1,9 +1,9 @@
 import CycladesMapReduce
 
 struct Purchases: MultiRowJob {
-  struct Row: Decodable { var userId: Int, country: String }
-  struct SecondRow: Decodable { var userId: Int, amount: Int }
-  struct Part: Codable { var country: String?, amount: Int? }
+  struct Row: PlainRecord { var userId: Int, country: String }
+  struct SecondRow: PlainRecord { var userId: Int, amount: Int }
+  struct Part: PlainRecord { var country: String?, amount: Int? }
 
   static let name = "join"
   static let resultLayout = ResultLayout.columns

@@ -2,8 +2,8 @@ import CycladesMapReduce
 import FoundationEssentials
 
 struct Sessions: MultiRowJob {
-  struct Row: Decodable { var userId: Int, at: Date }
-  struct Session: Codable { var start: Date, end: Date, events: Int }
+  struct Row: PlainRecord { var userId: Int, at: Date }
+  struct Session: PlainRecord { var start: Date, end: Date, events: Int }
 
   static let name = "sessions"
   static let resultLayout = ResultLayout.columns

@@ -1,17 +1,16 @@
 import CycladesMapReduce
-import FoundationEssentials
 
 struct Revenue: TypedJob {
-  struct Row: Decodable { var city: String, quantity: Int, unitPrice: Decimal? }
+  struct Row: PlainRecord { var city: String, quantity: Int, unitPrice: FixedDecimal? }
   static let name = "revenue"
 
   init(arguments: [String]) {}
 
-  func map(_ row: Row, emit: (String, Decimal) throws -> Void) throws {
-    if let price = row.unitPrice { try emit(row.city, price * Decimal(row.quantity)) }
+  func map(_ row: Row, emit: (String, FixedDecimal) throws -> Void) throws {
+    if let price = row.unitPrice { try emit(row.city, price * FixedDecimal(row.quantity)) }
   }
 
-  func reduce(_ city: String, _ amounts: some Sequence<Decimal>) -> Decimal {
+  func reduce(_ city: String, _ amounts: some Sequence<FixedDecimal>) -> FixedDecimal {
     amounts.reduce(0, +)
   }
 }

@@ -19,7 +19,7 @@ RESIDENT_MIB = BUDGET_MIB + 64
 def allocations(space, counter, kind):
     space.clear_output()
     before = counter.read()
-    for command in space.commands("sum-macro", kind):
+    for command in space.commands("sum-combined", kind):
         subprocess.run(command, env=os.environ | counter.environment, capture_output=True, check=True)
     return counter.read() - before
 
@@ -36,7 +36,7 @@ def main():
             # A task or a batch may allocate, but a row may not. Both sizes make one task.
             per_row = (allocations(larger, counter, kind) - allocations(small, counter, kind)) / (2 * small.rows)
             failures += per_row > 0.02
-            print(f"{per_row:7.2f} allocations for a row of {kind}, with the macro")
+            print(f"{per_row:7.2f} allocations for a row of {kind}, with a PlainRecord")
         for job in JOBS:
             space.clear_output()
             commands = replace(space, rows=10 * ROWS).commands(job, "parquet")
