@@ -2,9 +2,11 @@
 
 import contextlib
 import re
+import signal
 import time
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from figures import CPU, RATE, RATIO, SECONDS, Figure, Target, speedup, summary
 from ladder_nodes import Nodes
@@ -92,6 +94,10 @@ def _cpu_of_each(nodes: Nodes, work: Callable[[], float]) -> list[float]:
     return [(cpu_seconds(pid) - earlier) / amount for pid, earlier in zip(nodes.pids(), before, strict=True)]
 
 
+def _operations(nodes: Nodes, rung: Rung) -> float:
+    return nodes.turn(rung, 2).operations
+
+
 def _idle(setup: Setup, name: str, nodes: Nodes) -> Figure:
     def wait() -> float:
         time.sleep(1)
@@ -140,7 +146,7 @@ def spread(setup: Setup) -> list[Figure]:
         nodes.prepare(BUSY)
         started = time.monotonic()
         while time.monotonic() - started < 120:
-            costs = _cpu_of_each(nodes, lambda: nodes.turn(BUSY, 2).operations)
+            costs = _cpu_of_each(nodes, partial(_operations, nodes, BUSY))
             if min(costs) >= sum(costs) / 5:
                 break
         seconds = time.monotonic() - started
@@ -148,26 +154,49 @@ def spread(setup: Setup) -> list[Figure]:
     return [Figure(PART, BUSY.title, OURS, SECONDS, seconds)]
 
 
-def _busiest(setup: Setup, count: int) -> Figure:
-    rung = Rung(f"write on the busiest of {count} nodes, 16 callers on each", "actors", callers=16 * count, nodes=count)
-    note(f"  {rung.title}")
-    with contextlib.ExitStack() as cleanup:
-        nodes = Nodes(cleanup, setup.ladder, setup.scratch, rung)
-        time.sleep(CALM_SECONDS)
-        nodes.prepare(rung)
-        settle(nodes.pids(), interval=0.5)
-        costs = [max(_cpu_of_each(nodes, lambda: nodes.turn(rung, 2).operations / 1e6)) for _ in range(setup.rounds)]
-        nodes.check(rung)
-    return summary(PART, rung.title, OURS, CPU, costs)
-
-
 def growth(setup: Setup) -> list[Figure]:
-    few, many = _busiest(setup, 3), _busiest(setup, 12)
-    return [few, many, Figure(PART, GROWTH, OURS, CPU_RATIO, many.value / few.value)]
+    note(f"  {GROWTH}")
+    titles = {count: f"write on the busiest of {count} nodes, 16 callers on each" for count in (3, 12)}
+    rungs = [Rung(title, "actors", callers=16 * count, nodes=count) for count, title in titles.items()]
+    costs: dict[Rung, list[float]] = {rung: [] for rung in rungs}
+    with contextlib.ExitStack() as cleanup:
+        clusters = {rung: Nodes(cleanup, setup.ladder, setup.scratch, rung) for rung in rungs}
+        time.sleep(CALM_SECONDS)
+        for rung, nodes in clusters.items():
+            nodes.prepare(rung)
+        for _ in range(setup.rounds):
+            for rung, nodes in clusters.items():
+                settle([pid for each in clusters.values() for pid in each.pids()], interval=0.2)
+                costs[rung].append(1e6 * max(_cpu_of_each(nodes, partial(_operations, nodes, rung))))
+        for rung, nodes in clusters.items():
+            nodes.check(rung)
+    ratios = [many / few for few, many in zip(*costs.values(), strict=True)]
+    figures = [summary(PART, rung.title, OURS, CPU, own) for rung, own in costs.items()]
+    return [*figures, summary(PART, GROWTH, OURS, CPU_RATIO, ratios)]
+
+
+def failover(setup: Setup) -> list[Figure]:
+    """From the loss of the first shard's leader until another node has written to all shards."""
+    figures = []
+    rung = replace(WRITES[FEW_CALLERS], keys=200)
+    for title, fault in (("failover from a killed leader", signal.SIGKILL), ("failover from a silent leader", signal.SIGSTOP)):
+        note(f"  {title}")
+        seconds: dict[str, list[float]] = {}
+        for _ in range(setup.rounds):
+            with contextlib.ExitStack() as cleanup:
+                clusters = _start(cleanup, setup, rung)
+                for nodes in clusters.values():
+                    nodes.prepare(rung)
+                time.sleep(CALM_SECONDS / 2)
+                for name, nodes in clusters.items():
+                    leader = nodes.reports()[0]["status"]["shards"][0]["leader"]
+                    seconds.setdefault(name, []).append(nodes.fill_without(leader, fault, rung))
+        figures += [summary(PART, title, name, SECONDS, own) for name, own in seconds.items()]
+    return figures
 
 
 def measure(setup: Setup) -> list[Figure]:
-    return writes(setup) + lookups(setup) + spread(setup) + growth(setup)
+    return writes(setup) + lookups(setup) + spread(setup) + growth(setup) + failover(setup)
 
 
 def targets(figures: list[Figure]) -> list[Target]:

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import tempfile
 import time
 from collections.abc import Mapping
@@ -84,6 +85,13 @@ class Nodes:
         tally = self._ask(rung.action, rung, callers, deadline=started + seconds)
         self._tallies[rung.load] += tally
         return Turn(tally.operations, time.monotonic() - started, sum(map(cpu_seconds, self.pids())) - cpu)
+
+    def fill_without(self, lost: int, fault: int, rung: Rung) -> float:
+        """Sends a node a signal, and returns the seconds in which another then updates each key."""
+        started = time.monotonic()
+        os.kill(self._nodes.pop(lost - 1).pid, fault)
+        self._ask("fill", rung, [rung.keys])
+        return time.monotonic() - started
 
     def check(self, rung: Rung) -> None:
         replied, stored = self._tallies[rung.load], self._ask("audit", rung, [BULK_CALLERS])

@@ -136,7 +136,7 @@ def _queries(run: Run) -> str:
 
 
 def _actors(run: Run) -> str:
-    figures = [f for f in _select(run, "actors") if f.system == actors_part.OURS and f.metric != actors_part.CPU_RATIO]
+    figures = [f for f in _select(run, "actors") if f.system == actors_part.OURS ]
     loads = [figure for figure in figures if any((f.workload, f.metric) == (figure.workload, RATE) for f in figures)]
     others = [[figure.workload.capitalize(), figure.metric, _cell(figure)] for figure in figures if figure not in loads]
     costs = _grid("", loads, lambda figure: figure.workload.capitalize(), lambda figure: _heading(figure.metric))

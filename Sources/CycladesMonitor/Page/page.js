@@ -25,7 +25,7 @@
  *   logBytes: number, uptimeSeconds: number}} AppFigures
  * @typedef {{kind: undefined, cluster: string, node: number, appVersion?: number, problems: Problem[], waits: Wait[],
  *   nodes: {id: number, address: string, zone: string, state: string, appVersion?: number, figures?: AppFigures}[],
- *   shards: {id: number, group?: number, leader?: number, members: number[], learners: number[], planned: number[],
+ *   shards: {id: number, group: number, leader?: number, members: number[], learners: number[], planned: number[],
  *     commit: number, lag: number}[], actors?: Actors}} App
  * @typedef {{time: number, rates: Map<number, number>, rate: number, median: number, p99: number}} Point
  * @typedef {Node | string | number} Content
@@ -396,12 +396,12 @@ function showApp({ cluster, node, appVersion, nodes, shards, waits, actors }) {
   byID("actors").hidden = !actors;
   if (actors) showActors(actors);
   // A group has the ID of its first shard.
-  const groups = shards.filter(({ id, group }) => (group ?? id) === id);
+  const groups = shards.filter(({ id, group }) => group === id);
   const headings = ["Group", "Leader", "Replicas", "Moving to", "#Commit", "#Lag", "Shards"];
   showTable("app-shards", headings, groups.map((first) => [
     first.id, first.leader ? badge(first.leader) : "none", badges(first.members), badges(moveOf(first).to),
     count(first.commit), count(first.lag),
-    shards.filter(({ id, group }) => (group ?? id) === first.id).map(({ id }) => id).join(" "),
+    shards.filter(({ group }) => group === first.id).map(({ id }) => id).join(" "),
   ]));
 }
 

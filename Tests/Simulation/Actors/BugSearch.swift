@@ -57,8 +57,9 @@ import Foundation
   }
 
   private static func passes(seed: UInt64) -> Bool {
-    // Their number is odd, so that each gets all kinds of faults, which go by the seed's lowest bits.
+    // No scenario chooses its faults by the remainder of eleven.
     let scenarios: [(UInt64) throws -> Void] = [
+      { try simulateBank(seed: $0) }, { try simulateBank(seed: $0) },
       { try simulateBank(seed: $0) }, { try RolloutSimulation.simulate(seed: $0) },
       { try ArchiveSimulation.simulate(seed: $0) }, { try DrainSimulation.simulate(seed: $0) },
       { try StorageSimulation.simulate(seed: $0) }, { try WatchSimulation.simulate(seed: $0) },

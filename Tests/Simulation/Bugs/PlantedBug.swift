@@ -274,7 +274,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
   case damageBlocksMerges
   /// A group goes on serving the shards that it has given to a new one.
   case shardHasTwoOwners
-  /// A commit that follows its shard's fork in the parent's log counts as done.
+  /// A new group begins with its shards as they were before their last commands.
   case forkLosesCommit
   /// A backup or an archive reads a shard from the group that it has left.
   case cutAcrossFork

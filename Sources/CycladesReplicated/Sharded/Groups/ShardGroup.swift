@@ -16,6 +16,7 @@ final class ShardGroup<State: ReplicatedState>: StateMachine {
     /// Its part of the group's digest, which is outdated while it is in `changed`.
     var digest: UInt64 = 0
     var isChanged = false
+    var plantedCopy: TypedMachine<State>.Copy?
     /// The log times of its next timer, and of the next thing of any kind that expires.
     var timerAt = UInt64.max, dueAt = UInt64.max
 
@@ -105,10 +106,8 @@ final class ShardGroup<State: ReplicatedState>: StateMachine {
 
   func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
     guard let number = ShardPrefix.shard(in: command) else { return apply(own: command, context) }
-    guard let shard = served(number) else {
-      if planted("forkLosesCommit") { return reply.append(UInt8(0)) }
-      return reply.append(ShardPrefix.marker)
-    }
+    guard let shard = served(number) else { return reply.append(ShardPrefix.marker) }
+    if planted("forkLosesCommit") { shard.plantedCopy = shard.machine.copy }
     var context = context
     context.group = shard.id
     shard.machine.apply(
@@ -272,7 +271,7 @@ extension ShardGroup: ForkingMachine {
   func seed(of fork: Fork) -> ForkSeed {
     let shards = all.filter { ShardLayout.fork(of: fork.group, takes: $0.id) }
     let copies = shards.map { shard in
-      var copy = shard.machine.copy
+      var copy = shard.plantedCopy ?? shard.machine.copy
       if var state = copy.state as? any RunOwner {
         state.forgetCaches()
         copy.state = state as! State

@@ -85,11 +85,17 @@ final class Forker {
       }
     }
     // A snapshot is of a whole group, so only forks let that peer have the shards that are intact.
-    if host.runStatus.lacksRunForPeer { tracker.request(.groups(atLeast: client.settings.shards)) }
+    if host.runStatus.lacksRunForPeer {
+      tracker.request(
+        .groups(atLeast: client.settings.shards),
+        cause: "because a lost run keeps a node from catching up")
+    }
     let reactorCount = host.configuration.share.count
     if reactorCount > 1, tracker.isConfirmed, tracker.map[host.configuration.node] != nil {
       let forNodes = client.settings.groupCount(forNodes: tracker.map.nodes.count { !$0.isLeaving })
-      tracker.request(.groups(atLeast: forNodes * ShardLayout.powerOfTwo(atLeast: reactorCount)))
+      tracker.request(
+        .groups(atLeast: forNodes * ShardLayout.powerOfTwo(atLeast: reactorCount)),
+        cause: "for this node's reactors")
     }
   }
 
@@ -102,7 +108,10 @@ final class Forker {
       isUneven
       ? byteCount > Self.groupBytesMax.unevenNodes || host.runStatus.diskLevel > .normal
       : byteCount > Self.groupBytesMax.evenNodes
-    if isLarge { tracker.request(.groups(atLeast: ShardLayout.powerOfTwo(atLeast: count + 1))) }
+    if isLarge {
+      tracker.request(
+        .groups(atLeast: ShardLayout.powerOfTwo(atLeast: count + 1)), cause: "because one is large")
+    }
   }
 
   private func release(_ group: UInt32, from parent: UInt32) {

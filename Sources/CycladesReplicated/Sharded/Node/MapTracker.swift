@@ -63,6 +63,10 @@ final class MapTracker {
 
   func adopt(_ new: ShardMap) {
     guard new.epoch > map.epoch else { return }
+    if case .spread = map.leaders, case .gathered = new.leaders, host.configuration.share.index == 0
+    {
+      logger.info("the leaders gather, because no node is busy")
+    }
     plan = client.settings.plan(for: new)
     map = new
     client.layout.note(groupCount: groupCount)
@@ -127,13 +131,27 @@ final class MapTracker {
   // MARK: Groups and leaders
 
   /// Changes the map if it does not grant a request yet. One that is dropped has to be made again.
-  func request(_ request: LayoutRequest) {
-    if let command = command(for: request) { submit(command) }
+  func request(_ request: LayoutRequest, cause: String? = nil) {
+    guard let command = command(for: request), submit(command) else { return }
+    switch (command, map.leaders) {
+    case (.wantGroups(let count), _):
+      logger.notice(
+        "asking for more groups, \(cause ?? "because this node is busy")",
+        metadata: ["groups": "\(min(count, client.settings.shards))"])
+    case (.spreadLeaders, .spread): break
+    case (.spreadLeaders, _): logger.notice("spreading the leaders, because this node is busy")
+    case (.gatherLeaders(let hub?), _):
+      logger.notice(
+        "moving the leaders to the node that makes most calls", metadata: ["to": "\(hub)"])
+    default: break
+    }
   }
 
-  func submit(_ command: ShardMap.Command) {
-    guard host.allRunCurrentRelease, !exchange(&isRequesting, with: true) else { return }
+  /// False if the command was dropped.
+  @discardableResult func submit(_ command: ShardMap.Command) -> Bool {
+    guard host.allRunCurrentRelease, !exchange(&isRequesting, with: true) else { return false }
     client.change(command) { [self] _ in refresh { [self] _ in isRequesting = false } }
+    return true
   }
 
   private func command(for request: LayoutRequest) -> ShardMap.Command? {

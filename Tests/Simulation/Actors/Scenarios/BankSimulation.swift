@@ -306,6 +306,11 @@ func simulateBank(seed: UInt64) throws {
   options.callTimeout = seed % 3 == 2 ? .milliseconds(seed % 9 == 2 ? 200 : 1000) : .seconds(60)
   options.mailboxMax = [10_000, 1, 2, 4, 10_000][Int(seed % 5)]
   options.messageAttemptsMax = seed % 7 < 4 ? Int(seed % 7) + 1 : nil
+  if seed % 13 < 4 {
+    // Without a drain, commits race with the forks of their shards.
+    options.drainTimeout = .zero
+    options.shards = 8
+  }
   let isPipelined = seed % 4 < 2
   try Ledger.$pipelinesCalls.withValue(isPipelined) {
     try ActorSimulation.run(
