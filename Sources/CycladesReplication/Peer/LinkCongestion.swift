@@ -51,11 +51,18 @@ struct InboundProgress {
   /// Of its large frames so far.
   var byteCount = 0
   /// When its last heartbeat arrived.
-  var heardAt: UInt64 = 0
-  var heartbeatCount = 0
+  private(set) var heardAt: UInt64 = 0
+  private(set) var heartbeatCount = 0
   private var sampled = (byteCount: 0, at: UInt64(0))
 
   static let frameBytesMin = 4 << 10
+
+  mutating func noteHeartbeat(at now: UInt64) {
+    heardAt = now
+    heartbeatCount += 1
+    // The frames before it cannot delay the next.
+    sampled.byteCount = byteCount
+  }
 
   /// Returns the time since the last heartbeat or sample, if more bytes have arrived meanwhile.
   ///

@@ -61,8 +61,7 @@ final class PeerListener: Endpoint, FrameViewer {
   }
 
   func noteHeartbeat(from peer: NodeID, now: UInt64) {
-    progress[peer, default: InboundProgress()].heardAt = now
-    progress[peer]?.heartbeatCount += 1
+    progress[peer, default: InboundProgress()].noteHeartbeat(at: now)
   }
 
   /// For how much longer a peer's heartbeats have waited behind frames that are arriving, in nanoseconds.

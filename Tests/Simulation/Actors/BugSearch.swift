@@ -12,7 +12,8 @@ import Foundation
     .staleCommit: 72, .readIgnoresEpoch: 314, .mailboxDeadlock: 2, .timeoutRestartsShard: 2,
     .forgetsOutbox: 6, .repliesBeforeCommit: 2, .restartIsRefused: 7, .runDeletedEarly: 4,
     .damageIsAbsence: 13, .lateClaim: 85, .lostWakeUp: 50,
-    .cutByLogTime: 3, .rolloutSetsAside: 13, .damageBlocksMerges: 2,
+    .cutByLogTime: 3, .rolloutSetsAside: 13, .damageBlocksMerges: 2, .shardHasTwoOwners: 4,
+    .cutAcrossFork: 3,
   ]
 
   private static func runScenario(of bug: PlantedBug, seed: UInt64) throws {
@@ -23,6 +24,8 @@ import Foundation
     case .rewritesFillDisk: try PressureSimulation.simulateFullDisks(seed: seed)
     case .bulkIsSilence: try PressureSimulation.simulateSlowLinks(seed: seed)
     case .damageBlocksMerges: try PressureSimulation.simulateLostRun(seed: seed)
+    // Odd seeds have runs, and a shard that misses a seal traps.
+    case .forkLosesCommit: try simulateBank(seed: 2 * seed)
     case .lateClaim: try DrainSimulation.simulate(seed: seed)
     case .lostWakeUp: try WatchSimulation.simulate(seed: seed)
     case .staleIndexRow: try IndexSimulation.simulate(seed: seed)
