@@ -1,6 +1,7 @@
 """What a call to an actor costs with default options, by the number of its callers and nodes."""
 
 import contextlib
+import random
 import re
 import signal
 import time
@@ -182,15 +183,17 @@ def failover(setup: Setup) -> list[Figure]:
     for title, fault in (("failover from a killed leader", signal.SIGKILL), ("failover from a silent leader", signal.SIGSTOP)):
         note(f"  {title}")
         seconds: dict[str, list[float]] = {}
-        for _ in range(setup.rounds):
+        for index in range(setup.rounds):
             with contextlib.ExitStack() as cleanup:
                 clusters = _start(cleanup, setup, rung)
                 for nodes in clusters.values():
                     nodes.prepare(rung)
                 time.sleep(CALM_SECONDS / 2)
-                for name, nodes in clusters.items():
-                    leader = nodes.reports()[0]["status"]["shards"][0]["leader"]
-                    seconds.setdefault(name, []).append(nodes.fill_without(leader, fault, rung))
+                leaders = {name: nodes.reports()[0]["status"]["shards"][0]["leader"] for name, nodes in clusters.items()}
+                for name in clusters if index % 2 == 0 else reversed(clusters):
+                    # At any phase of the heartbeats, and not just after the traffic of a report.
+                    time.sleep(random.uniform(1, 1.2))
+                    seconds.setdefault(name, []).append(clusters[name].fill_without(leaders[name], fault, rung))
         figures += [summary(PART, title, name, SECONDS, own) for name, own in seconds.items()]
     return figures
 
