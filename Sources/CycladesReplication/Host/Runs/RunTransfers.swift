@@ -57,7 +57,12 @@ final class RunTransfers: RunSource {
 
   func isFetching(_ id: SnapshotID) -> Bool { fetches.values.contains { $0.current == id } }
   func isStalled(_ group: Int) -> Bool {
-    fetches[.snapshot(group: group)]?.receiver?.isStalled == true
+    guard let fetch = fetches[.snapshot(group: group)],
+      let next = fetch.wanted.dropFirst(fetch.runs.count).first
+    else { return false }
+    // After a fork, another group may be fetching the run that this one waits for.
+    let id = SnapshotID(next, in: fetch.group)
+    return fetches.values.contains { $0.current == id && $0.receiver?.isStalled == true }
   }
 
   /// A repair whose source has fallen silent may be begun again with another.
