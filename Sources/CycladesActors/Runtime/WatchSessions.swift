@@ -135,7 +135,7 @@ final class WatchSessions {
     }
   }
 
-  /// Ends all sessions, because a shard may change unnoticed from now on.
+  /// Ends all sessions, because they could miss a change of a shard.
   func stop() {
     watchers = [:]
     for session in exchange(&sessions, with: []) { session.poll.take()?.answer(nil) }

@@ -32,7 +32,7 @@
     dropsFractions = profiles.contains { $0.columns.values.contains(where: \.hasIntegersAsFloats) }
   }
 
-  /// Returns whether keys are marked otherwise from now on.
+  /// Returns whether this changes how keys are marked.
   @usableFromInline func begin(_ reader: RowReader?) -> Bool {
     guard cells !== reader?.cells else { return false }
     let before = (cells == nil, table)
