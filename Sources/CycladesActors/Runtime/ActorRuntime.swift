@@ -45,7 +45,7 @@ final class ActorRuntime {
   var indexes: IndexCatalog.Declared = [:]
   var fills = FillBudget()
   var batchWindow = BatchWindow()
-  var flights: GroupFlights
+  var groupCommit: GroupCommit
   private var upkeepAt: Instant?
   /// The next tick, while that is far off.
   private var calmTick: CycladesTransport.Timer?
@@ -103,7 +103,7 @@ final class ActorRuntime {
   ) {
     self.access = access
     layout = access.layout
-    flights = GroupFlights(shardCount: options.shards)
+    groupCommit = GroupCommit(shardCount: options.shards)
     load = LoadGauge(shardCount: options.shards, node: access.node)
     self.options = options
     self.commandBytesMax = commandBytesMax
@@ -477,7 +477,7 @@ final class ActorRuntime {
       frames.flush(to: node)
     }
     isFlushScheduled = false
-    flights.endFlush()
+    groupCommit.endFlush()
     frames.flushAll()
     if jobs.isEmpty { return }
     workers?.submit(jobs)

@@ -35,7 +35,7 @@ final class OutputGate {
   private var lingersUntil: Instant?
   /// What the batch in flight takes of the `BatchWindow`.
   private var windowByteCount = 0
-  private var ticket: GroupFlights.Ticket?
+  private var round: GroupCommit.Round?
 
   /// Whether records wait because a node's disk is behind with its runs, or is making room.
   private(set) var isThrottled = false
@@ -114,12 +114,12 @@ final class OutputGate {
   private func landed(_ outcome: Flight) {
     flight = outcome
     runtime.wake(shard)
-    leaveFlight()
+    leaveRound()
   }
 
-  private func leaveFlight() {
-    guard let ticket = ticket.take() else { return }
-    for other in runtime.flights.land(ticket) { runtime.wake(other) }
+  private func leaveRound() {
+    guard let round = round.take() else { return }
+    for other in runtime.groupCommit.leave(round) { runtime.wake(other) }
   }
 
   /// Passes on the batch in flight if it has ended, with whether it is known to have committed.
@@ -164,8 +164,8 @@ final class OutputGate {
       windowByteCount = byteCount
       runtime.batchWindow.next.map(runtime.wake)
     } else if batch.command.byteCount > 0 {
-      ticket = runtime.boardFlight(shard)
-      if ticket == nil { return }
+      round = runtime.joinGroupCommit(shard)
+      if round == nil { return }
     }
     lingersUntil = nil
     if open === batch { open = nil }
@@ -185,7 +185,7 @@ final class OutputGate {
   /// Fails all that is held.
   func close() {
     leaveWindow()
-    leaveFlight()
+    leaveRound()
     open = nil
     for batch in exchange(&batches, with: []) {
       for completion in batch.completions { completion(false) }

@@ -4,6 +4,7 @@ import Testing
 
 @testable import CycladesActors
 @testable import CycladesActorsTests
+@testable import CycladesReplicated
 
 distributed actor Badge: DurableActor {
   typealias ActorSystem = ActorCluster
@@ -13,10 +14,15 @@ distributed actor Badge: DurableActor {
   var state: Int?
 
   distributed func set(_ number: Int) { state = number }
+  distributed func nap() async throws { try await Task.sleep(for: .seconds(3)) }
 }
 
 extension ActorCluster {
   fileprivate func groups() async throws -> [UInt32?] { try await status().shards.map(\.group) }
+
+  fileprivate func leaders() async throws -> Set<UInt32?> {
+    Set(try await status().shards.map(\.leader))
+  }
 
   fileprivate func awaitGroups(_ groups: [UInt32]) async throws {
     try await waitUntil {
@@ -118,7 +124,7 @@ extension ActorCluster {
     var clusters = try await found(nodes, sharesGroups: false)
     for number in 0..<40 { try await clusters[0].actor(Badge.self, "\(number)").set(number) }
     try await waitUntil {
-      let leaders = Set(try await clusters[0].status().shards.map(\.leader))
+      let leaders = try await clusters[0].leaders()
       return leaders.count == 1 && leaders != [nil]
     }
     clusters.append(try await start(4, of: nodes))
@@ -133,6 +139,68 @@ extension ActorCluster {
     try await expectBadges(below: 40, in: clusters[0])
     for cluster in clusters { await cluster.stop() }
     withExtendedLifetime((nodes, others)) {}
+  }
+
+  @Test("a large group forks, and a node deletes the runs of the shards that have left it")
+  func bySize() async throws {
+    let nodes = try LoopbackNodes()
+    nodes.options.sealBytes = 2000
+    var clusters = try await found(nodes)
+    try await clusters[0].forEachFolder(below: 200) { try await $0.write(5000) }
+    clusters.append(try await start(4, of: nodes))
+    try await clusters[0].awaitGroups([0, 1, 0, 1, 0, 1])
+    for cluster in clusters {
+      await cluster.runtimes[0].call {
+        ($0.access as! ShardNode<ActorShard>).forker?.groupBytesMax.unevenNodes = 1000
+      }
+    }
+    try await clusters[0].awaitGroups([0, 1, 2, 3, 4, 5])
+    // A node keeps what a peer has fetched from it for a minute, in case the peer resumes.
+    try await Task.sleep(for: .seconds(50))
+    try await waitUntil {
+      let shards = try await clusters[0].status().shards
+      return try clusters.allSatisfy { cluster in
+        let id = cluster.node.rawValue
+        let runs = try FileManager.default.contentsOfDirectory(atPath: "\(nodes.folder)/\(id)")
+          .filter { $0.hasPrefix("run-") }
+        return Set(runs.map { UInt32($0.split(separator: "-")[1]) })
+          == Set(shards.filter { $0.members.contains(id) }.map(\.id))
+      }
+    }
+    for cluster in clusters { await cluster.stop() }
+  }
+
+  @Test("leaders follow the callers, except to a node of low weight, and a client follows them")
+  func leadership() async throws {
+    let nodes = try LoopbackNodes()
+    let clusters = try await found(nodes)
+    try await clusters[0].actor(Badge.self, "0").set(0)
+    try await clusters[0].update(1, weight: 0.4)
+    let client = try await ActorCluster.connect(
+      cluster: "test", to: ["127.0.0.1:\(nodes.ports[0])"], actors: types, options: nodes.options)
+    func gather(on node: NodeID) async {
+      await clusters[0].runtimes[0].call { $0.access.request(.gatherLeaders(on: node)) }
+    }
+    for node: UInt32 in [2, 3] {
+      try await waitUntil {
+        await gather(on: NodeID(node))
+        return try await client.leaders() == [node]
+      }
+    }
+    for _ in 0..<20 {
+      await gather(on: 1)
+      try await Task.sleep(for: .milliseconds(100))
+      #expect(try await client.leaders() == [3])
+    }
+
+    try await waitUntil {
+      try await client.actor(Badge.self, "0").set(0)
+      return client.client!.leaders.link(to: 0, atSecond: 0).link != nil
+    }
+    let naps = (0..<20).map { key in Task { try await client.actor(Badge.self, "\(key)").nap() } }
+    try await waitUntil { await clusters[2].runtimes[0].call { $0.calls.count } ?? 0 >= 20 }
+    for nap in naps { nap.cancel() }
+    for cluster in [client] + clusters { await cluster.stop() }
   }
 
   @Test("simulated clusters fork, except those that are as release 0.5.0 founded them")

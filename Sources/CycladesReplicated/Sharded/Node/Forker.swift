@@ -22,13 +22,13 @@ final class Forker {
   private var isSurveying = false
   /// Since when the map has asked for more groups.
   private var dueSince: Instant?
+  /// The most data in a group, if that decides how evenly nodes fill, and otherwise.
+  var groupBytesMax = (unevenNodes: 256 << 20, evenNodes: 4 << 30)
 
   /// Lets the slowest founder start the new group from the parent's state.
   private static let releaseDelay = Duration.seconds(1)
   /// Groups fork before they move, which copies less. But a fork may wait for any group's quorum.
   private static let moveDelayMax = Duration.seconds(30)
-  /// The most data in a group, if that decides how evenly nodes fill, and otherwise.
-  private static let groupBytesMax = (unevenNodes: 256 << 20, evenNodes: 4 << 30)
 
   init(_ client: GroupClient, _ tracker: MapTracker, _ transfers: DrainedTransfers, logger: Logger)
   {
@@ -106,8 +106,8 @@ final class Forker {
       && count < tracker.evenGroupCount
     let isLarge =
       isUneven
-      ? byteCount > Self.groupBytesMax.unevenNodes || host.runStatus.diskLevel > .normal
-      : byteCount > Self.groupBytesMax.evenNodes
+      ? byteCount > groupBytesMax.unevenNodes || host.runStatus.diskLevel > .normal
+      : byteCount > groupBytesMax.evenNodes
     if isLarge {
       tracker.request(
         .groups(atLeast: ShardLayout.powerOfTwo(atLeast: count + 1)), cause: "because one is large")

@@ -23,7 +23,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   }
   private let transfers: DrainedTransfers
   /// `nil` unless the shards share groups.
-  private let forker: Forker?
+  let forker: Forker?
   private let peers: PeerKeeper
   let layout: KnownLayout
   private let sharesGroups: Bool
