@@ -3,35 +3,6 @@ import CycladesPlanted
 import CycladesTransport
 import Logging
 
-/// What `Snapshots` needs of its host.
-protocol SnapshotsHost: SnapshotReceiverHost, SnapshotProviderHost {
-  var node: NodeID { get }
-  var folder: DataFolder { get }
-  var log: Log { get }
-  var configuration: HostConfiguration { get }
-  var runs: RunStore? { get }
-  /// The groups with a replica here.
-  var held: [Int] { get }
-  func replica(_ group: Int) -> Group?
-  func makeMachine(_ group: Int) -> any StateMachine
-  /// See `ForkSeeder`.
-  func isSeeding(_ group: Int) -> Bool
-  /// Stops the host.
-  func fail(_ error: ReplicationError, _ message: Logger.Message)
-  /// See `EncodingScheduler`.
-  func takeTurnToEncode(_ replica: Group) -> Bool
-  /// See `SiblingHosts`.
-  func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int)
-}
-
-extension SnapshotsHost {
-  func mayShare(_ snapshot: StoredSnapshot) -> Bool {
-    // A run's ID has a digest of its rows, so no peer asks for one of a diverged state.
-    snapshot.id.lastSeal != nil
-      || replica(Int(snapshot.id.group))?.core.mayShareSnapshot(after: snapshot.slot) == true
-  }
-}
-
 /// Manages the snapshots of a host's groups: writes them for log compaction, serves them to peers,
 /// and installs those of peers.
 ///
@@ -198,7 +169,7 @@ final class Snapshots: SnapshotWriterOwner {
 
   // MARK: Runs
 
-  /// Writes a snapshot if the stored one keeps runs that were merged, and that outweigh it.
+  /// Writes a snapshot if the stored one keeps runs that were merged, or on a short disk rows that were sealed.
   func release(runsOutside current: [ShardRuns], of group: Int, now: UInt64) {
     // This one may make the room that another group's has lacked.
     guard writer == nil, now >= writeAgainAt || lackedRoom && fits(bytesToWrite(group)),
@@ -209,7 +180,8 @@ final class Snapshots: SnapshotWriterOwner {
       return owner?.machine.runs.all.contains { $0.info == named.run.info } != true
     }.map(\.run)
     let deadBytes = dead.reduce(0) { $0 + $1.info.byteCount }
-    if deadBytes > (space.isShort ? 1 : 4) * snapshot.byteCount
+    let sealedBytes = space.isShort ? snapshot.byteCount - 2 * bytesToWrite(group) : 0
+    if deadBytes > (space.isShort ? 1 : 4) * snapshot.byteCount || sealedBytes > space.reserve / 16
       || dead.contains(where: { $0.health != .intact })
     {
       write(group, now, evenIfCovered: true)
@@ -251,7 +223,16 @@ final class Snapshots: SnapshotWriterOwner {
 
   /// The size of a group's next snapshot, or the remainder of the one being written.
   private func bytesToWrite(_ group: Int) -> Int {
-    let all = host.replica(group)?.machine.snapshotByteCount ?? stored[group]?.byteCount ?? 0
+    let replica = host.replica(group)
+    var all = replica?.machine.snapshotByteCount ?? stored[group]?.byteCount ?? 0
+    if let shards = replica?.shardRuns, !shards.isEmpty {
+      // It has the write buffers, and those of the last one may have become runs.
+      let named = Set(stored[group]?.runs.map(\.run.info.chain) ?? [])
+      for run in shards.flatMap(\.machine.runs.all) where !named.contains(run.info.chain) {
+        all -= run.info.byteCount
+      }
+      all = max(all, shards.reduce(0) { $0 + $1.machine.unsealedByteCount })
+    }
     return writer?.id.group == UInt32(group) ? max(0, all - writer!.byteCount) : all
   }
 

@@ -20,7 +20,8 @@ def fill_and_empty(app):
     return stored * 30_000
 
 
-for size in ("64m", "256m"):
+# Whether a snapshot comes before the first seals is a matter of timing.
+for size in ("64m", "64m", "64m", "256m"):
     with Processes() as processes:
         chores = Chores(processes, sys.argv[1], None, environment={"DEFAULT_OPTIONS": "1"})
         chores.boot_on_disks(size)
