@@ -52,7 +52,7 @@ struct ColumnNames {
   }
 
   static func letters(_ name: String) -> String {
-    name.lowercased().filter { !" _-.".contains($0) }
+    name.lowercased().filter { !"_-.".contains($0) && !$0.isWhitespace }
   }
 
   /// The first names, for a message.

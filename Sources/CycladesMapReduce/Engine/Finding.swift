@@ -65,7 +65,8 @@ extension JobSummary {
     _ property: String, absentIn file: String, _ unread: [String], isFault: Bool,
     _ companions: [[String]?]?
   ) throws {
-    let advice = "rename it in CodingKeys, or pass --absent \(property) if it is nil there"
+    let advice =
+      "rename the property, or its key in a row that is only Codable, or pass --absent \(property) if it is nil there"
     guard let companions else {
       guard isFault else { return }
       let others = unread.isEmpty ? "" : ", but has \(ColumnNames(unread).listed)"

@@ -119,7 +119,8 @@ public enum JobProgram {
     say(
       "\(configuration.job): read \(summary.inputBytes) bytes from \(summary.inputFiles) files, "
         + "wrote \(summary.outputRecords) records to \(configuration.output) in "
-        + "\(summary.duration)")
+        + "\((summary.duration / .milliseconds(1)).rounded() / 1000) seconds"
+        + (summary.badRecords > 0 ? "; skipped \(summary.badRecords) bad records" : ""))
     for (name, count) in summary.counters.sorted(by: { $0.key < $1.key }) {
       say("  \(name): \(count)")
     }

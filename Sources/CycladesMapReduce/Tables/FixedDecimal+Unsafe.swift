@@ -28,7 +28,7 @@ extension FixedDecimal {
   /// An operator cannot throw, so it tells the running task, which fails when the job's code returns.
   @usableFromInline static func overflow() -> Self {
     guard let counters = unsafe cyc_task_counters().pointee else {
-      preconditionFailure("a FixedDecimal has overflowed")
+      fatalError("a FixedDecimal has overflowed its 38 digits")
     }
     unsafe counters[PairMemory.overflowIndex] = 1
     return 0

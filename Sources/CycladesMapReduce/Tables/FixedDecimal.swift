@@ -59,21 +59,29 @@ public struct FixedDecimal: Sendable, BitwiseCopyable {
     return FixedDecimal(mantissa: rest, scale: scale)
   }
 
-  /// The same value with a scale that a job's values may have. Nil if there is none.
+  /// Whether the mantissa is far from 39 digits.
+  @inlinable @inline(__always) var isShort: Bool { UInt64(bitPattern: high &+ 1 << 62) < 1 << 63 }
+
+  /// The same value with the digits and the scale that a job's values may have. Nil if there is none.
   @inline(__always) var inRange: FixedDecimal? {
-    if scale < 0 { return mantissa(places: 0).map { FixedDecimal(mantissa: $0, scale: 0) } }
-    if scale <= Self.scaleMax { return self }
-    return trimmed.scale <= Self.scaleMax ? trimmed : nil
+    isShort && (0...Self.scaleMax).contains(scale) ? self : fitted
   }
 
-  /// The nearest number with at most so many decimal places. Halves go away from zero.
+  @usableFromInline var fitted: FixedDecimal? {
+    let number = scale < 0 ? mantissa(places: 0).map { Self(mantissa: $0, scale: 0) } : trimmed
+    guard let number, number.scale <= Self.scaleMax, number.mantissa.magnitude < Self.power(38)
+    else { return nil }
+    return number
+  }
+
+  /// The nearest number with at most so many decimal places; -2 gives hundreds. Halves go away from zero.
   public func rounded(toPlaces places: Int) -> FixedDecimal {
-    precondition(places >= 0, "the number of decimal places must not be negative")
     guard places < scale else { return self }
+    guard places >= scale - Self.scaleMax else { return 0 }
     let unit = Self.power(scale - places)
     let (whole, rest) = mantissa.quotientAndRemainder(dividingBy: unit)
     let step = rest.magnitude >= unit.magnitude / 2 ? mantissa.signum() : 0
-    return FixedDecimal(mantissa: whole + step, scale: places)
+    return FixedDecimal(mantissa: whole + step, scale: places).inRange ?? Self.overflow()
   }
 }
 
@@ -87,10 +95,11 @@ extension FixedDecimal: SignedNumeric, ExpressibleByFloatLiteral {
   @inlinable public init?(exactly integer: some BinaryInteger) {
     guard let mantissa = Int128(exactly: integer) else { return nil }
     self.init(mantissa: mantissa, scale: 0)
+    if !isShort, fitted == nil { return nil }
   }
 
   /// The value of an integer literal.
-  @inlinable public init(integerLiteral value: Int128) { self.init(mantissa: value, scale: 0) }
+  @inlinable public init(integerLiteral value: Int128) { self.init(value) }
 
   /// The value of a literal such as `0.19`.
   ///
@@ -102,10 +111,22 @@ extension FixedDecimal: SignedNumeric, ExpressibleByFloatLiteral {
       scale += 1
     }
     let digits = (value * unit).rounded()
-    precondition(
-      digits / unit == value && abs(digits) < 1e15,
-      "a FixedDecimal literal has at most 15 digits; write a longer number as a string")
-    self.init(mantissa: Int128(Int64(digits)), scale: scale)
+    if digits / unit == value, abs(digits) < 1e15 {
+      self.init(mantissa: Int128(Int64(digits)), scale: scale)
+    } else {
+      self.init(longLiteral: value)
+    }
+  }
+
+  @usableFromInline init(longLiteral value: Double) {
+    let digits = value.description.prefix { $0 != "e" }.filter(\.isNumber).drop { $0 == "0" }
+    guard let exact = BigDecimal(Array(value.description.utf8))?.trimmed,
+      digits.reversed().drop(while: { $0 == "0" }).count <= 15,
+      let number = exact.fixed?.inRange
+    else {
+      fatalError("the FixedDecimal literal \(value) has over 15 digits; write it as a string")
+    }
+    self = number
   }
 
   /// The absolute value.
@@ -113,16 +134,16 @@ extension FixedDecimal: SignedNumeric, ExpressibleByFloatLiteral {
 
   /// The exact sum.
   @inlinable @inline(__always) public static func + (a: Self, b: Self) -> Self {
-    let (sum, overflows) = a.mantissa.addingReportingOverflow(b.mantissa)
-    guard a.scale == b.scale, !overflows else { return calculate(UInt8(ascii: "+"), a, b) }
-    return FixedDecimal(mantissa: sum, scale: a.scale)
+    let sum = FixedDecimal(mantissa: a.mantissa &+ b.mantissa, scale: a.scale)
+    // Operands of 38 digits wrap around only to a mantissa that is not short.
+    return a.scale == b.scale && sum.isShort ? sum : calculate(UInt8(ascii: "+"), a, b)
   }
 
   /// The exact difference.
   @inlinable @inline(__always) public static func - (a: Self, b: Self) -> Self {
-    let (difference, overflows) = a.mantissa.subtractingReportingOverflow(b.mantissa)
-    guard a.scale == b.scale, !overflows else { return calculate(UInt8(ascii: "-"), a, b) }
-    return FixedDecimal(mantissa: difference, scale: a.scale)
+    let difference = FixedDecimal(mantissa: a.mantissa &- b.mantissa, scale: a.scale)
+    return a.scale == b.scale && difference.isShort
+      ? difference : calculate(UInt8(ascii: "-"), a, b)
   }
 
   /// The exact product.

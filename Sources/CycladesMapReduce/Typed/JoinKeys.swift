@@ -54,11 +54,15 @@
   )
     throws
   {
-    let gaps = cells?.gaps ?? Gaps(texts: [""], hasNil: true)
-    let isMissing =
-      Key.self != String.self && isNil(key) || !gaps.isEmpty && Self.has(gaps, in: key)
+    let isMissing = Key.self != String.self && isNil(key) || hasGap(in: key)
     try keys.write(Key.self == String.self ? sameType(canonical(sameType(key))) : key, to: &output)
     if isMissing || Key.self != String.self { output.append(isMissing ? Self.marks[table] : 0) }
+  }
+
+  /// Whether a key is, or contains, what the current row has read as missing.
+  @usableFromInline func hasGap(in key: some Any) -> Bool {
+    let gaps = cells?.gaps ?? Gaps(texts: [""], hasNil: true)
+    return !gaps.isEmpty && Self.has(gaps, in: key)
   }
 
   /// The length of a key without its mark.

@@ -59,16 +59,21 @@ final class PairSink<Key: Codable & SendableMetatype, Value: Codable & SendableM
   /// Runs a job's `map` on one row, of which nothing stays if that throws.
   @inlinable @inline(__always) func map(_ body: ((Key, Value) throws -> Void) throws -> Void) throws
   {
+    var hasEmitted = false
     do {
       try work.undoingCounts {
         try body { key, value in
           if overflow.isSet { throw overflowError(at: key) }
-          if stagesRows { staged.append((key, value)) } else { try emit(key, value) }
+          guard stagesRows else { return try emit(key, value) }
+          staged.append((key, value))
+          if staged.count < MapWork.stagedCountMax { return }
+          hasEmitted = true
+          try emitStaged()
         }
       }
     } catch {
       staged.removeAll(keepingCapacity: true)
-      throw error
+      throw hasEmitted ? work.failure(error, hasEmitted: true) : error
     }
     if stagesRows { try emitStaged() }
   }
@@ -209,6 +214,9 @@ final class PairSink<Key: Codable & SendableMetatype, Value: Codable & SendableM
 }
 
 extension MapWork {
+  /// A row that emits more cannot be taken back, because its pairs would need any amount of memory.
+  @inlinable static var stagedCountMax: Int { 1 << 16 }
+
   @usableFromInline func makeTable() throws -> AggregationTable {
     try task.emptyTable(valueWords: 1)
   }

@@ -86,8 +86,9 @@ extension MapReduce {
     try JobRows(TypedDescription(type), timeZone: timeZone) { emit in
       var job = try Job(arguments: arguments)
       let (keys, unmatched) = (KeyWriter<Job.Key>(checkedMax: .max), Unmatched<Job>())
+      let joinKeys = JoinKeys([])
       func bytes(of key: Job.Key?) throws -> [UInt8]? {
-        guard let key else { return nil }
+        guard let key, !joinKeys.hasGap(in: key) else { return nil }
         try keys.check(key)
         return try keys.bytes(of: key)
       }

@@ -68,6 +68,22 @@ private struct CombinedProduct: CombiningTypedJob {
     }
   }
 
+  @Test("no value has 39 digits")
+  func limits() throws {
+    let largest = try #require(FixedDecimal(String(repeating: "9", count: 38)))
+    let memory = try PairMemory()
+    let results: [() -> FixedDecimal] = [
+      { largest + 1 }, { -largest - 1 }, { largest + largest }, { largest.rounded(toPlaces: -1) },
+      { FixedDecimal(Int128.max) },
+    ]
+    for result in results {
+      _ = memory.counting(result)
+      #expect(memory.overflow.take())
+    }
+    #expect(largest - 1 + 1 == largest && 1e30 == FixedDecimal("1e30"))
+    #expect([1250, 49].map { ($0 as FixedDecimal).rounded(toPlaces: -2) } == [1300, 0])
+  }
+
   @Test("trailing zeros cause no overflow")
   func trailingZeros() {
     let one = FixedDecimal(mantissa: FixedDecimal.power(30), scale: 30)

@@ -43,6 +43,75 @@ private struct WithClosure: PlainRecord {
   enum CodingKeys: CodingKey { case a }
 }
 
+private struct Swapped: PlainRecord {
+  var a: Int, b: Int
+
+  enum CodingKeys: String, CodingKey {
+    case a = "b"
+    case b = "a"
+  }
+}
+
+private struct Lowercased: PlainRecord {
+  var a: String
+
+  init(from decoder: any Decoder) throws {
+    a = try decoder.container(keyedBy: CodingKeys.self).decode(String.self, forKey: .a).lowercased()
+  }
+}
+
+private struct Validated: PlainRecord {
+  var a: Int
+
+  init(from decoder: any Decoder) throws {
+    a = try decoder.container(keyedBy: CodingKeys.self).decode(Int.self, forKey: .a)
+    if a < 0 { throw CancellationError() }
+  }
+}
+
+private struct Masked: PlainRecord {
+  var a: FixedDecimal?
+
+  enum CodingKeys: CodingKey { case a }
+
+  func encode(to encoder: any Encoder) throws {
+    var container = encoder.container(keyedBy: CodingKeys.self)
+    try container.encode(0, forKey: .a)
+  }
+}
+
+private struct Pairs<Key: Codable & SendableMetatype>: LeftJoinJob {
+  struct Row: PlainRecord { var n: Int, text: String, part: Int? }
+  struct Line: PlainRecord { var first: Int, second: Int? }
+
+  static var name: String { "pairs" }
+
+  init(arguments: [String]) {}
+  func key(_ row: Row) -> Key? { row.text as? Key ?? [row.part] as? Key }
+  func key(second row: Row) -> Key? { key(row) }
+
+  func join(_ row: Row, _ second: Row, emit: (Line) throws -> Void) throws {
+    try emit(Line(first: row.n, second: second.n))
+  }
+
+  func unmatched(_ row: Row, emit: (Line) throws -> Void) throws {
+    try emit(Line(first: row.n, second: nil))
+  }
+}
+
+private struct Flood: MapJob {
+  struct Row: PlainRecord { var count: Int }
+
+  static let name = "flood"
+
+  init(arguments: [String]) {}
+
+  func map(_ row: Row, emit: (Row) throws -> Void) throws {
+    for _ in 0..<row.count { try emit(row) }
+    throw CancellationError()
+  }
+}
+
 private struct Reordered: PlainRecord, Equatable {
   var a: Int, b: String
 
@@ -63,6 +132,66 @@ private struct Reordered: PlainRecord, Equatable {
     #expect(refusal(of: Renamed.self).contains(#"keys ["b"] differ from its properties ["a"]"#))
     #expect(refusal(of: WithClosure.self).contains("its property action"))
     #expect(refusal(of: Constant.self).contains("its property b is never decoded"))
+    #expect(refusal(of: Swapped.self).contains("give the column b another value"))
+    #expect(refusal(of: Masked.self).contains("give the column a another value"))
+    #expect(refusal(of: Lowercased.self).contains("gives the property a another value"))
+    #expect(refusal(of: Validated.self).contains("refuses some values"))
+  }
+
+  @Test("a key with a missing value joins nothing, in either plan", arguments: [0, 100])
+  func missingKeys(padding: Int) throws {
+    func matches<Key>(_ job: Pairs<Key>.Type) throws -> [[Int?]] {
+      let folder = try TemporaryFolder()
+      var jobs = JobRegistry()
+      jobs.register(job)
+      let rows = "n,text,part\n1,,\n2,b,2\n"
+      let more = String(repeating: "3,c,3\n", count: padding)
+      var configuration = JobConfiguration(
+        job: "pairs", inputs: [try folder.write("a", rows + more), try folder.write("b", rows)],
+        output: folder.file("out"))
+      configuration.secondTableStart = 1
+      _ = try MapReduce.run(configuration, jobs: jobs, logger: quiet)
+      let lines = try MapReduce.results(of: job, in: configuration.output).filter { $0.first < 3 }
+      return lines.sorted { $0.first < $1.first }.map { [$0.first, $0.second] }
+    }
+    #expect(try matches(Pairs<String>.self) == [[1, nil], [2, 2]])
+    #expect(try matches(Pairs<[Int?]>.self) == [[1, nil], [2, 2]])
+  }
+
+  @Test("a bad row is held back only up to a limit")
+  func flood() throws {
+    let folder = try TemporaryFolder()
+    var jobs = JobRegistry()
+    jobs.register(Flood.self)
+    var job = JobConfiguration(
+      job: "flood", inputs: [try folder.write("few", "count\n1000\n")], output: folder.file("out"))
+    (job.badRecordLimit, job.overwrites) = (1, true)
+    #expect(try MapReduce.run(job, jobs: jobs, logger: quiet).outputRecords == 0)
+    job.inputs = [try folder.write("many", "count\n70000\n")]
+    #expect { try MapReduce.run(job, jobs: jobs, logger: quiet) } throws: {
+      "\($0)".contains("cannot be skipped")
+    }
+  }
+
+  @Test("microseconds survive a Date from 1830 to 2170")
+  func microseconds() {
+    for step in 0..<20_000 {
+      let units = Int128(-4_418_000_000_000_000 + step * 536_000_000_123)
+      #expect(Date(units: units, scale: 6).microseconds == units)
+    }
+  }
+
+  @Test("infinity is read back from JSON Lines")
+  func infinity() throws {
+    struct Row: PlainRecord { var x: Double }
+    let folder = try TemporaryFolder()
+    var jobs = JobRegistry()
+    jobs.register(Echo<Row>.self)
+    let job = JobConfiguration(
+      job: "echo", inputs: [try folder.write("in", "x\u{A0}\n-inf\n1\n")],
+      output: folder.file("out"))
+    _ = try MapReduce.run(job, jobs: jobs, logger: quiet)
+    #expect(try MapReduce.results(of: Echo<Row>.self, in: job.output).map(\.x) == [-.infinity, 1])
   }
 
   @Test("coding keys may have another order than the properties")

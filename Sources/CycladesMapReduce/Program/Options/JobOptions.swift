@@ -24,7 +24,7 @@ package struct JobOptions: ParsableArguments {
   @Option(
     help: """
       The output format: csv, tsv, jsonl or parquet, and for keys and values also text, pairs or \
-      textPairs. (default: csv for the built-in jobs on tables, otherwise text)
+      textPairs. (default: csv for the built-in jobs on tables, jsonl for typed jobs, otherwise text)
       """)
   package var format: String?
 

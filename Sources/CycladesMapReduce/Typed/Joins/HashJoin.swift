@@ -24,7 +24,9 @@
   @inlinable var map: TypedMap {
     get throws {
       let (task, sink) = (task, sink)
-      let (firstRows, secondRows) = try (TypedRows<Job.Row>(), TypedRows<Job.SecondRow>())
+      let (firstRows, secondRows) = try (
+        task.rows(of: Job.Row.self), task.rows(of: Job.SecondRow.self)
+      )
       let first: TypedMap.Table
       let second: TypedMap.Table
       if small.side == 0 {
@@ -84,7 +86,7 @@
   ) {
     let (work, overflow) = (work, reader.overflow)
     rows.forEach(in: reader) { row in
-      let key = try work.undoingCounts { try keyOf(row) }
+      let key = task.complete(try work.undoingCounts { try keyOf(row) }, reader)
       var number = 0
       if let key { number = try self.number(of: key) }
       do {

@@ -44,7 +44,8 @@ public protocol JoinJob: SendableMetatype {
   /// Creates the job from its arguments.
   init(arguments: [String]) throws
 
-  /// The key of a row of the first table. Nil matches nothing. Throwing marks the row as bad.
+  /// The key of a row of the first table. Nil matches nothing, nor does a key with a missing value in it.
+  /// Throwing marks the row as bad.
   mutating func key(_ row: Row) throws -> Key?
 
   /// The same for a row of the second table.
@@ -163,6 +164,17 @@ extension JobCode {
     state = JobState(job: try Job(arguments: setup.arguments))
     joinKeys = setup.joinKeys
     results = try RowResults(Job.name, decimalPlaces: Job.decimalPlaces, setup)
+  }
+
+  @inlinable func rows<Row>(of _: Row.Type) throws -> TypedRows<Row> {
+    try TypedRows(notesGaps: JoinKeys.marks(Job.Key.self))
+  }
+
+  /// The key of the current row of a reader, unless it has a missing value.
+  @inlinable @inline(__always) func complete(_ key: Job.Key?, _ reader: RowReader) -> Job.Key? {
+    guard JoinKeys.marks(Job.Key.self), reader.hasGaps, let key, let joinKeys else { return key }
+    _ = joinKeys.begin(reader)
+    return joinKeys.hasGap(in: key) ? nil : key
   }
 
   @inlinable @inline(__always) func write(_ key: Job.Key, to output: inout ByteWriter) throws {

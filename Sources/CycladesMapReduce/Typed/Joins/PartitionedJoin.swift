@@ -47,7 +47,7 @@
 
   @inlinable func map(_ work: MapWork) throws -> TypedMap {
     let (task, sink) = (task, JoinPairs(work))
-    let (first, second) = try (TypedRows<Job.Row>(), TypedRows<Job.SecondRow>())
+    let (first, second) = try (task.rows(of: Job.Row.self), task.rows(of: Job.SecondRow.self))
     @inline(__always) func emit<Row>(
       _ row: Row, _ key: Job.Key?, _ codec: ValueCodec<Row>, _ tag: JoinTag, keyless: JoinTag?
     ) throws {
@@ -68,13 +68,17 @@
     var map = TypedMap(flush: { _ in try sink.flush() }) { reader in
       first.forEach(in: reader) { row in
         let key = try work.undoingCounts { try task.state.job.key(row) }
-        try emit(row, key, task.firstRows, .first, keyless: keepsFirst ? .keylessFirst : nil)
+        try emit(
+          row, task.complete(key, reader), task.firstRows, .first,
+          keyless: keepsFirst ? .keylessFirst : nil)
       }
     }
     map.second = { reader in
       second.forEach(in: reader) { row in
         let key = try work.undoingCounts { try task.state.job.key(second: row) }
-        try emit(row, key, task.secondRows, .second, keyless: keepsSecond ? .keylessSecond : nil)
+        try emit(
+          row, task.complete(key, reader), task.secondRows, .second,
+          keyless: keepsSecond ? .keylessSecond : nil)
       }
     }
     return map

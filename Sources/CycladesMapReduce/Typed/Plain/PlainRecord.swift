@@ -9,8 +9,8 @@
 /// As a job's row, key or result, it has the values and errors of any `Codable` struct, but is read and
 /// written a column at a time.
 ///
-/// Leave its `Codable` methods to the compiler, because a job passes them over. A job refuses a class, and a
-/// struct whose `CodingKeys` rename or omit a property.
+/// Leave its `Codable` methods to the compiler, because a job does not call them. It refuses a class, and a
+/// struct whose `CodingKeys` or methods rename, omit or change a property of a sample.
 public protocol PlainRecord: Codable, SendableMetatype {}
 
 /// The stored properties of a `PlainRecord`, in the order of its columns.
@@ -28,10 +28,7 @@ struct RecordColumns {
   /// Nil for a type that is no `PlainRecord`. Throws for one that breaks its rules.
   init?(of type: Any.Type) throws {
     guard let record = type as? any PlainRecord.Type else { return nil }
-    func refusal(_ reason: String) -> MapReduceError {
-      MapReduceError(
-        .usage, "\(type) cannot be a PlainRecord: \(reason). Change that, or make it only Codable")
-    }
+    func refusal(_ reason: String) -> MapReduceError { Self.refusal(of: type, reason) }
     guard let stored = StoredProperty.all(of: type) else { throw refusal("it is not a struct") }
     guard !stored.isEmpty else { throw refusal("it has no stored properties") }
     var found: [String: Property] = [:]
@@ -57,6 +54,15 @@ struct RecordColumns {
 
   /// Throws if one of a job's types is a `PlainRecord` that breaks its rules.
   static func check(_ types: [Any.Type]) throws {
-    for type in types { _ = try RecordColumns(of: type) }
+    for case let record as any PlainRecord.Type in types {
+      if let reason = try RecordColumns(of: record)?.disagreement(with: record) {
+        throw refusal(of: record, reason)
+      }
+    }
+  }
+
+  private static func refusal(of type: Any.Type, _ reason: String) -> MapReduceError {
+    MapReduceError(
+      .usage, "\(type) cannot be a PlainRecord: \(reason). Change that, or make it only Codable")
   }
 }

@@ -55,11 +55,20 @@ internal import CycladesReplication
 
   /// Runs a job's `map` on one row, of which nothing stays if that throws.
   @inlinable @inline(__always) func map(_ body: ((Output) throws -> Void) throws -> Void) throws {
+    var hasEmitted = false
     do {
-      try work.undoingCounts { try body { if stagesRows { staged.append($0) } else { write($0) } } }
+      try work.undoingCounts {
+        try body { value in
+          guard stagesRows else { return write(value) }
+          staged.append(value)
+          if staged.count < MapWork.stagedCountMax { return }
+          hasEmitted = true
+          writeStaged()
+        }
+      }
     } catch {
       staged.removeAll(keepingCapacity: true)
-      throw error
+      throw hasEmitted ? work.failure(error, hasEmitted: true) : error
     }
     if stagesRows { writeStaged() }
   }

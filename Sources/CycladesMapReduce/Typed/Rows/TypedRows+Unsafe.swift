@@ -74,6 +74,8 @@ extension RowReader {
   }
   @usableFromInline var texts: RowTexts { RowTexts(cells.batch, memory) }
   @usableFromInline var overflow: OverflowFlag { memory.overflow }
+  /// Whether the current row has read anything as missing.
+  @usableFromInline var hasGaps: Bool { !cells.gaps.isEmpty }
 
   @usableFromInline func move(to number: Int) {
     unsafe cells.row.move(to: cells.batch.cells + number * cells.batch.width)

@@ -23,6 +23,10 @@ final class ShapeProbe {
     ShapeProbe(decimalPlaces: decimalPlaces, outer: []).shape(of: type)
   }
 
+  static func placeholder<Value: Decodable>(of type: Value.Type) -> Value? {
+    try? ShapeProbe(decimalPlaces: 0, outer: []).decode(type)
+  }
+
   fileprivate func shape<Value: Decodable>(of type: Value.Type) -> ValueShape {
     let probe = child()
     _ = try? probe.decode(type)

@@ -67,6 +67,12 @@ extension Date {
 
   /// The last microsecond of 9999, a common "valid until", must not be rounded into the year 10000.
   @inline(__always) private init(seconds: Int, fraction: Double) {
+    // Long before 2001, the conversion from 1970 would round a second time.
+    guard seconds >= -3_000_000_000 else {
+      let whole = Double(seconds) - Self.timeIntervalBetween1970AndReferenceDate
+      self.init(timeIntervalSinceReferenceDate: whole + fraction)
+      return
+    }
     let time = Double(seconds) + fraction
     self.init(
       timeIntervalSince1970: seconds == 253_402_300_799 ? min(time, 253_402_300_799.999) : time)

@@ -108,6 +108,12 @@ extension ValueTree {
 
   func double(_ node: Int32) -> Double? {
     if self[node].kind == .double { return self[node].double }
+    // A job's own JSON has NaN and infinity as strings.
+    if self[node].kind == .text, input == nil, let number = text(node).flatMap(Double.init),
+      !number.isFinite
+    {
+      return number
+    }
     return (self[node].kind == .number ? fixed(node)?.double : nil)
       ?? digits(node).flatMap(Double.init)
   }
