@@ -538,7 +538,8 @@ if extras.contains("medium-tests") {
       "Actors",
       [
         "CycladesActorTesting", "CycladesActors", "CycladesOperations", "CycladesPaxos",
-        "CycladesReplication", "CycladesState", "CycladesSupport", "CycladesTransport", logging,
+        "CycladesReplicated", "CycladesReplication", "CycladesState", "CycladesSupport",
+        "CycladesTransport", logging,
       ]),
     medium(
       "Command",
