@@ -5,6 +5,7 @@ builder:
       documentation_targets:
         - Cyclades
         - CycladesActors
+        - CycladesActorJobs
         - CycladesActorTesting
         - CycladesReplicated
         - CycladesState

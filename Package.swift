@@ -99,6 +99,7 @@ let package = Package(
     .library(name: "CycladesOperations", targets: ["CycladesOperations"]),
     .library(name: "CycladesReplicated", targets: ["CycladesReplicated"]),
     .library(name: "CycladesActors", targets: ["CycladesActors"]),
+    .library(name: "CycladesActorJobs", targets: ["CycladesActorJobs"]),
     .library(name: "CycladesActorTesting", targets: ["CycladesActorTesting"]),
     .library(name: "CycladesStore", targets: ["CycladesStore"]),
     .library(name: "CycladesServer", targets: ["CycladesServer"]),
@@ -304,6 +305,9 @@ let package = Package(
         "CycladesRing", "CycladesTransport", "CycladesReplication", "CycladesStore",
         "CycladesStatus", "CycladesClient", "CycladesMapReduce", "CycladesSupport", logging,
       ]),
+    // The same for actors, so that an app without jobs does not compile MapReduce.
+    library(
+      "CycladesActorJobs", ["CycladesActors", "CycladesMapReduce", "CycladesState", logging]),
     library(
       "CycladesTesting",
       [
@@ -315,7 +319,7 @@ let package = Package(
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesReplicated", "CycladesStore", "CycladesServer", "CycladesClient",
-        "CycladesMapReduce", "CycladesJobs", "CycladesActors",
+        "CycladesMapReduce", "CycladesJobs", "CycladesActors", "CycladesActorJobs",
       ]),
     // The subcommands that run no node of the store, which compile beside the server.
     library(
@@ -324,7 +328,7 @@ let package = Package(
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", "CycladesStatus", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
         "CycladesSupport", "CycladesMonitor", "CycladesOperations", "CycladesState",
-        "CycladesStateMachine", logging, deque, arguments,
+        "CycladesStateMachine", "CycladesActors", logging, deque, arguments,
       ]),
     .executableTarget(
       name: "CycladesCommand",
@@ -436,9 +440,12 @@ func module(
 
 // Examples/Package.swift builds the same as a dependent does, and has their exact dependencies.
 if extras.contains("examples") {
-  let all: [Target.Dependency] = ["Cyclades", "CycladesActors", logging, lifecycle]
+  let all: [Target.Dependency] = [
+    "Cyclades", "CycladesActors", "CycladesActorJobs", logging, lifecycle,
+  ]
   package.targets += [
-    "ActorWorker", "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService",
+    "ActorWorker", "Billing", "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join",
+    "LockService",
     "Orders", "ReplicatedCounter", "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop",
     "Transfers", "Tutorial", "Visits", "WordCount",
   ].map { program("Examples/" + $0, all) }
@@ -468,7 +475,7 @@ if extras.contains("benchmarks") {
     module("Benchmarks/Measure"),
     program("Benchmarks/actor-backup", ["CycladesActors", logging]),
     program("Benchmarks/actor-upkeep", ["CycladesActors", logging]),
-    program("Benchmarks/cold-actors", ["CycladesActors", logging]),
+    program("Benchmarks/cold-actors", ["CycladesActorJobs", "CycladesActors", logging]),
     program("Benchmarks/bench-ring", ["CRivals", "Measure", "CycladesRing"]),
     program(
       "Benchmarks/bench-transport",
@@ -537,7 +544,8 @@ if extras.contains("medium-tests") {
     medium(
       "Actors",
       [
-        "CycladesActorTesting", "CycladesActors", "CycladesOperations", "CycladesPaxos",
+        "CycladesActorJobs", "CycladesActorTesting", "CycladesActors", "CycladesOperations",
+        "CycladesPaxos",
         "CycladesReplicated", "CycladesReplication", "CycladesState", "CycladesSupport",
         "CycladesTransport", logging,
       ]),

@@ -48,6 +48,7 @@ let package = Package(
       name: "Manual",
       dependencies: [
         "BankState", .product(name: "CycladesActors", package: "cyclades"),
+        .product(name: "CycladesActorJobs", package: "cyclades"),
         .product(name: "CycladesActorTesting", package: "cyclades"),
         .product(name: "CycladesClient", package: "cyclades"),
         .product(name: "CycladesReplicated", package: "cyclades"),
@@ -55,7 +56,8 @@ let package = Package(
       ], path: "Manual"),
     example("Visits", "CycladesReplicated"),
     example("Orders", "CycladesReplicated"),
-    example("ActorWorker", "CycladesActors"),
+    example("ActorWorker", "CycladesActors", "CycladesActorJobs", "Logging"),
+    example("Billing", "CycladesActorJobs"),
     example("Carts", "CycladesActors"),
     example("Tutorial", "CycladesActors"),
     example("Transfers", "CycladesActors"),

@@ -53,6 +53,9 @@ final class Driver: Sendable {
   private let cluster: ActorCluster
   /// By key, the acknowledged orders.
   private let orders = Mutex<[Int32]>([])
+  /// The callers that run in the background.
+  private let load = Mutex<Task<[String: Double], any Error>?>(nil)
+  private let isEnding = Atomic(false)
 
   init(_ cluster: ActorCluster) { self.cluster = cluster }
 
@@ -71,6 +74,13 @@ final class Driver: Sendable {
     case "keyed":
       try await forEach(below: numbers[0]) { [self] in try await order($0 % count, as: UUID()) }
     case "zipf": return try await zipf(callers: numbers[0], seconds: numbers[1])
+    case "begin-zipf":
+      load.withLock { $0 = Task { try await zipf(callers: numbers[0], seconds: 86400) } }
+    case "end-zipf":
+      let task = load.withLock { $0.take() }
+      isEnding.store(true, ordering: .relaxed)
+      defer { isEnding.store(false, ordering: .relaxed) }
+      return try await task?.value ?? [:]
     case "audit": try await audit()
     case "backup": try await cluster.backUp(to: words[1])
     case "save":
@@ -135,7 +145,9 @@ final class Driver: Sendable {
       for _ in 0..<callers {
         group.addTask {
           var own: [Duration] = []
-          while case let start = ContinuousClock.now, start < end {
+          while case let start = ContinuousClock.now, start < end,
+            !self.isEnding.load(ordering: .relaxed)
+          {
             try await self.order(self.scattered(Int(exp(range * .random(in: 0..<1)))))
             own.append(.now - start)
           }

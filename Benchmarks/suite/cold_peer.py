@@ -26,7 +26,8 @@ def written_bytes(pid: int) -> int:
     return int(re.findall(r"\bwrite_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text())[0])
 
 
-def _usage(roots: list[int]) -> tuple[float, int]:
+def usage(roots: list[int]) -> tuple[float, int]:
+    """The CPU seconds and the written bytes of servers and their backends."""
     ticks = written = 0
     for root in roots:
         for pid in (root, *map(int, Path(f"/proc/{root}/task/{root}/children").read_text().split())):
@@ -57,14 +58,14 @@ class ReplicatedPostgreSQL(PostgreSQL):
     def zipf(self, callers: int, seconds: int) -> Cost:
         """The CPU time of pgbench is left out."""
         flags = ["--no-vacuum", "--protocol=prepared", f"--client={callers}", f"--time={seconds}", "--log"]
-        before = _usage(self._roots)
+        before = usage(self._roots)
         subprocess.run(
             [self._programs / "pgbench", *flags, "--file=zipf.sql"], check=True, capture_output=True, **self._options
         )
         (log,) = self._folder.glob("pgbench_log.*")
         latencies = sorted(int(line.split()[2]) for line in log.read_text().splitlines())
         log.unlink()
-        after = _usage(self._roots)
+        after = usage(self._roots)
         self._operations += len(latencies)
         return Cost(len(latencies), after[0] - before[0], after[1] - before[1], latencies[len(latencies) * 99 // 100])
 

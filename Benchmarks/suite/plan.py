@@ -10,6 +10,7 @@ import headline
 import ladder_part
 import library_parts
 import queries_part
+import reads_part
 import scaling_part
 import store_parts
 import swift_jobs_part
@@ -161,6 +162,13 @@ PARTS = {
         "postgresql",
         "Actors of 1 KB on three nodes with a `memoryBytesMax` of 256 MiB; Zipf writes by 48 callers.",
     ),
+    "reads": Step(
+        reads_part.measure,
+        900,
+        _built("cold-actors"),
+        "postgresql",
+        "Scans, jobs and pages on three nodes with a `memoryBytesMax` of 256 MiB; equal results.",
+    ),
 }
 
 STEPS = HEADLINE | PARTS
@@ -177,6 +185,7 @@ _JUDGED = (
     backup_part,
     cold_part,
     queries_part,
+    reads_part,
 )
 
 

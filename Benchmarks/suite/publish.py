@@ -21,6 +21,7 @@ import tables
 from command import run_main
 from figures import (
     CPU,
+    CPU_SECONDS,
     EVERYTHING,
     FORMAT,
     PERCENTILES,
@@ -135,6 +136,13 @@ def _queries(run: Run) -> str:
     return tables.markdown([["What", "Unit", "Measured"], *rows])
 
 
+def _reads(run: Run) -> str:
+    costs = _select(run, "reads", CPU_SECONDS, SECONDS)
+    rows = [[f.workload, f.metric, _cell(f)] for f in _select(run, "reads") if f not in costs]
+    table = _by_metric(costs, lambda figure: f"{figure.workload.capitalize()}: {figure.system}")
+    return f"{table}\n{tables.markdown([['Actors', 'What', 'Measured'], *rows])}"
+
+
 def _actors(run: Run) -> str:
     figures = [f for f in _select(run, "actors") if f.system == actors_part.OURS ]
     loads = [figure for figure in figures if any((f.workload, f.metric) == (figure.workload, RATE) for f in figures)]
@@ -164,6 +172,7 @@ BLOCKS: dict[str, Callable[[Run], str]] = {
     "backup": lambda run: _by_metric(_select(run, "backup"), lambda figure: figure.workload),
     "actors": _actors,
     "queries": _queries,
+    "reads": _reads,
     "cold": _cold,
     "cold-peer": lambda run: _by_metric(
         _select(run, "cold", CPU, PERCENTILES[1], cold_part.BYTES_WRITTEN),

@@ -6,7 +6,7 @@ private let callerCount = 256
 
 /// A node for Tests/System/Actors/backups.py. Its environment has FOUNDERS and SHARDS, and may have RESTORE,
 /// MEMORY and CERTIFICATES. It answers `open`, `load`, `backup FOLDER`, `make ARCHIVE SECONDS FOLDER`,
-/// `archive FOLDER` and `audit`.
+/// `archive FOLDER`, `totals [OUTPUT]`, `totals-at ARCHIVE SECONDS` and `audit`.
 func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
   let environment = ProcessInfo.processInfo.environment
   let founders = Int(environment["FOUNDERS"]!)!
@@ -35,6 +35,12 @@ func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
         let parts = words[1].split(separator: " ").map(String.init)
         try await ActorCluster.makeBackup(
           from: parts[0], at: Double(parts[1]).map(Date.init(timeIntervalSince1970:)), to: parts[2])
+      case "totals":
+        try await reportTotals(of: cluster, onWorkersInto: words.dropFirst().first.map(String.init))
+      case "totals-at":
+        let parts = words[1].split(separator: " ").map(String.init)
+        let time = Double(parts[1]).map(Date.init(timeIntervalSince1970:))
+        try await reportTotals(of: ActorBackup(archive: parts[0], at: time, actors: [Account.self]))
       default: try await audit(cluster, callerCount: callerCount)
       }
       report("answer done")

@@ -11,8 +11,10 @@
 //   ActorWorker customers - - PORTS        places orders as a client
 //   ActorWorker source ID FOLDER PORTS     emits as many events as each line of its input says
 //   ActorWorker subscriber AFTER - PORTS   prints the events after a position
+import CycladesActorJobs
 import CycladesActors
 import Foundation
+import Logging
 
 /// Remembers every transfer and timer. Its version counts the runs that have changed it.
 distributed actor Account: DurableActor {
@@ -111,6 +113,8 @@ func audit(_ cluster: ActorCluster, callerCount: Int = accountCount) async throw
   }
   report("audit " + String(decoding: try JSONEncoder().encode(states), as: UTF8.self))
 }
+
+if try MapReduceWorker.runIfAsked(jobs: Totals.jobs, logger: Logger(label: "worker")) { exit(0) }
 
 let words = CommandLine.arguments
 guard words.count == 5 else { fatalError("see the head of main.swift for the arguments") }

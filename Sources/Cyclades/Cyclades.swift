@@ -1,4 +1,5 @@
 // The whole of Cyclades under one import.
+@_exported public import CycladesActorJobs
 @_exported public import CycladesActors
 @_exported public import CycladesClient
 @_exported public import CycladesJobs

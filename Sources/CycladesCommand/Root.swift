@@ -19,7 +19,7 @@ struct RootCommand: AsyncParsableCommand {
     subcommands: [
       DemoCommand.self, ClusterCommand.self, ServeCommand.self, StatusCommand.self,
       NodesCommand.self, ImportCommand.self, BackupCommand.self, RestoreCommand.self,
-      ExportCommand.self, RecoverCommand.self,
+      ExportCommand.self, ActorCommand.self, RecoverCommand.self,
       MapReduceCommand.self, RingCommand.self, VersionCommand.self,
     ])
 }

@@ -12,6 +12,9 @@ struct ActorImage: Sendable {
   /// The indexes of the caller's release, and the entries of the state.
   var indexed: (ids: [IndexID], entries: IndexEntries) = ([], IndexEntries())
 
+  /// Whether the caller's release stores the state in another form.
+  var isOutdated = false
+
   /// Its arguments are the app version, a part of a `StateUpload` or no bytes, and with the last
   /// part the timers. For a type with indexes, their IDs and the entries follow.
   static let method = "restore from a backup"
@@ -20,7 +23,8 @@ struct ActorImage: Sendable {
   init?(_ actor: ActorAddress, in backup: AppBackup) throws {
     var found: StoredState?
     var timers: [TurnEffects.Timer] = []
-    try backup.readActors(of: actor.key.shard(among: backup.shards.count)) {
+    let selection = StateSelection(type: actor.type, keyPrefix: actor.key)
+    try backup.readActors(of: actor.key.shard(among: backup.shards.count), selection) {
       (type, key, state: StoredState) in
       if ActorAddress(type: type, key: key) == actor { found = state }
     } record: { record in

@@ -11,6 +11,7 @@ extension ActorShard: ActorRecordSource {
     }
     try writeStates(to: &writer)
     try writeMessages(to: &writer, outbox: held?.outbox ?? Outbox(format1: effects, shardCount))
+    if writer.types != nil { return }
     let coder = CommandCoder<ActorShard>()
     try effects?.forEachTimer { _, command, deadline in
       guard case .fire(let name, let envelope) = try coder.command(from: command).kind else {
@@ -30,13 +31,18 @@ extension ActorShard: ActorRecordSource {
   }
 
   private func writeStates(to writer: inout ActorRecordWriter) throws {
-    guard format == .runs || indexes != nil else {
+    guard format == .runs || indexes != nil || writer.types != nil else {
       return try states.forEachState { type, key, state in
         key.withBytes { writer.beginState(type: type, key: $0) }
         try state.write(to: &writer)
       }
     }
-    let cursor = try stateCursor(prefix: RowKey.states)
+    for prefix in writer.types?.map(RowKey.states(ofType:)) ?? [RowKey.states] {
+      try write(stateCursor(prefix: prefix), to: &writer)
+    }
+  }
+
+  private func write(_ cursor: StateCursor, to writer: inout ActorRecordWriter) throws {
     var entries = try writer.takesIndexes ? entryCursor() : nil
     while let (actor, state) = try cursor.next() {
       if let found = try entries?.entries(of: actor) { try writer.add(.indexEntries(found)) }
@@ -47,21 +53,23 @@ extension ActorShard: ActorRecordSource {
   }
 
   private func writeMessages(to writer: inout ActorRecordWriter, outbox: Outbox) throws {
-    for actor in recipients {
+    let types = writer.types
+    func isWanted(_ actor: ActorAddress) -> Bool { types?.contains(actor.type) ?? true }
+    for actor in recipients where isWanted(actor) {
       for message in mailbox(of: actor)?.all ?? [] {
         let envelope = Envelope(actor: actor, invocation: message.invocation)
+        var record = ActorRecord.Message(envelope, timer: message.timer?.text)
+        record.lastFailure = message.lastFailure
         try writer.add(
-          .waiting(
-            message: .init(envelope, timer: message.timer?.text), failures: message.failures,
-            crashes: message.crashes))
+          .waiting(message: record, failures: message.failures, crashes: message.crashes))
       }
     }
-    for entry in held?.setAside.entries ?? [] {
+    for entry in held?.setAside.entries ?? [] where isWanted(entry.envelope.actor) {
       try writer.add(
         .setAside(message: .init(entry.envelope, timer: entry.timer?.text), reason: entry.reason))
     }
     for (target, queue) in outbox.queues.sorted(by: { $0.key < $1.key }) {
-      for sent in queue.messages {
+      for sent in queue.messages where isWanted(sent.envelope.actor) {
         try writer.add(
           .outgoing(message: .init(sent.envelope, timer: nil), target: target, index: sent.index))
       }
@@ -91,6 +99,16 @@ extension StoredState: BackedUpValue {
         try leaf.value(as: StoredState.self).write(to: &writer)
       }
     }
+  }
+
+  func converted<Value: BackedUpValue>() throws -> Value {
+    var value = Value(bytes: bytes, collectionCount: collections.count)
+    for (ordinal, tree) in collections.enumerated() {
+      try tree.forEachLeaf { slot, leaf in
+        try value.add(leaf.value(as: StoredState.self).converted(), at: slot, toCollection: ordinal)
+      }
+    }
+    return value
   }
 
   mutating func add(_ entry: StoredState, at slot: Int, toCollection ordinal: Int) throws {

@@ -68,7 +68,7 @@ private struct RestoredShards {
         $0.enqueue(
           message.envelope, at: time, timer: message.timer.map { ExactString($0) },
           announces: false,
-          failures: failures, crashes: crashes)
+          failures: failures, crashes: crashes, lastFailure: message.lastFailure)
       }
     case .timer(let message, let deadline):
       let timer = TurnEffects.Timer(message, deadline: deadline)
@@ -83,7 +83,7 @@ private struct RestoredShards {
       try sealIfDue(shardOf: actor.key)
     case .indexCatalog(let bytes): catalogs.append(try bytes.decoded())
     case .indexEntries(let bytes): entries = IndexEntries(bytes: bytes)
-    case .outgoing, .delivered: break
+    case .outgoing, .delivered, .outdatedTypes: break
     }
   }
 

@@ -68,6 +68,10 @@ extension ActorCluster {
     } catch let error as ActorError where error.code == .tooLarge {
       try await upload(image, to: actor, partBytes: 2 << 10)
     }
+    // The actor is restored even if the status does not learn of its form.
+    if image.isOutdated {
+      try? await recount(.random(in: 1 ... .max), in: [key.shard(among: options.shards)])
+    }
   }
 
   private func image<Actor: DurableActor>(of actor: ActorAddress, _: Actor.Type, in path: String)
@@ -88,8 +92,9 @@ extension ActorCluster {
     image.indexed.ids = shared.indexes.indexes.map(\.id)
     if let state = image.state, types[Actor.self] != nil {
       do {
-        let decoded = try await shared.check(state, of: actor, in: offline)
-        image.indexed.entries = shared.indexes.values(of: decoded)
+        let (decoded, loader) = try await shared.load(state, of: actor, in: offline)
+        image.isOutdated = loader.hasEarlierForm(of: decoded, shared.codec)
+        image.indexed.entries = shared.indexes.values(of: decoded, actor.key)
       } catch {
         throw ReplicationError(
           .incompatibleVersion,

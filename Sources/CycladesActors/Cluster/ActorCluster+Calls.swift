@@ -84,7 +84,8 @@ extension ActorCluster {
     guard actor.key.utf8.count <= ActorOptions.keyBytesMax else {
       throw ActorError(.tooLarge, actor, .notDone, "a key may have at most 1,024 bytes")
     }
-    guard invocation.byteCount <= options.messageBytesMax else {
+    guard invocation.byteCount <= options.messageBytesMax || invocation.method == Repair.method
+    else {
       let reason = "the arguments have \(invocation.byteCount) bytes, above `messageBytesMax`"
       throw ActorError(.tooLarge, actor, .notDone, reason)
     }

@@ -12,6 +12,8 @@ extension ActorCluster {
       }
     } else if run.work.method == IndexCall.method {
       await performIndexCall(run, type)
+    } else if let type, run.work.method == Repair.method {
+      await performRepair(run, type)
     } else {
       performBuiltIn(run, type)
     }
@@ -30,7 +32,7 @@ extension ActorCluster {
     let name = run.work.readOnlyName ?? run.work.method
     let discardsMessages = name == Invocation.deletionWithMessages.method
     let deletes = discardsMessages || name == Invocation.deletion.method
-    if run.work.readOnlyName != nil, deletes {
+    if run.work.readOnlyName != nil, deletes || name == Repair.method {
       run.result = .changeInWatch
     } else if deletes {
       run.instance = nil

@@ -93,6 +93,10 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
         for type in types.all where !type.indexes.isEmpty {
           $0.indexes[ExactString(type.name)] = type.indexes
         }
+        for type in types.all where type.retryPolicy != ActorRetryPolicy() {
+          $0.retryPolicies[type.name] = type.retryPolicy
+        }
+        $0.outdatedStates = releaseCheck?.outdated
         $0.memory = self.memory
         $0.budget = StorageBudget(
           options, nodeBytes: self.memoryBudget, reactorCount: runtimes.count, alarms: self.alarms,

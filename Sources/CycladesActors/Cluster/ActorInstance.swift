@@ -36,26 +36,35 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     )
       async throws -> Actor.State
     {
+      try await load(stored, of: address, in: cluster).state
+    }
+
+    /// Like `check`, with what has decoded the state.
+    nonisolated(nonsending) func load(
+      _ stored: StoredState, of address: ActorAddress, in cluster: ActorCluster
+    ) async throws -> (state: Actor.State, loader: StateLoader) {
+      if let loaded = try loadAtOnce(stored, key: address.key) { return loaded }
+      let value = try await Turn.withOwn(of: address) { try await initialValue(in: cluster) }
+      checkedInitial.withLock { $0 = value }
+      return try loadAtOnce(stored, key: address.key)!
+    }
+
+    /// `nil` if the state may need defaults, and `load` has yet to find them.
+    func loadAtOnce(_ stored: StoredState, key: String) throws
+      -> (state: Actor.State, loader: StateLoader)?
+    {
       var loader = StateLoader(stored, dropping: codec.dropped)
       defer {
         if loader.hasLargeStaleCollection {
-          migrating.withLock { _ = $0.insert(.init(address.key)) }
+          migrating.withLock { _ = $0.insert(.init(key)) }
         }
       }
       do {
-        return try loader.decode(codec)
+        return (try loader.decode(codec), loader)
       } catch  where codec.isIncremental {
-        if checkedInitial.withLock({ $0 == nil }) {
-          let turn = Turn()
-          turn.begin(address, callers: [])
-          let value = try await Turn.$current.withValue(turn) {
-            try await initialValue(in: cluster)
-          }
-          checkedInitial.withLock { $0 = value }
-        }
-        let values = checkedInitial.withLock { [$0!] }
-        loader = StateLoader(stored, dropping: codec.dropped, initialValues: values)
-        return try loader.decode(codec)
+        guard let initial = checkedInitial.withLock({ $0 }) else { return nil }
+        loader = StateLoader(stored, dropping: codec.dropped, initialValues: [initial])
+        return (try loader.decode(codec), loader)
       }
     }
   }
@@ -135,7 +144,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     }
     if tracker.isRandom { randomSource = stored }
     // Such a state has no saved copy for its old values.
-    if !shared.isValue { indexValues.new = shared.indexes.values(of: actor.state) }
+    if !shared.isValue { indexValues.new = shared.indexes.values(of: actor.state, actor.key) }
     save(actor.state, of: actor)
   }
 
@@ -249,8 +258,9 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     guard let randomSource,
       let twin = try? await ActorInstance(randomSource, shared, in: cluster, isReadable: false)
     else { return [] }
-    let own = await actor.whenLocal { [shared] in shared.indexes.values(of: $0.state) }!
-    let other = await twin.actor.whenLocal { [shared] in shared.indexes.values(of: $0.state) }!
+    let own = await actor.whenLocal { [shared] in shared.indexes.values(of: $0.state, $0.key) }!
+    let other = await twin.actor.whenLocal { [shared] in shared.indexes.values(of: $0.state, $0.key)
+    }!
     return own.differingIndexes(from: other)
   }
 
@@ -287,7 +297,9 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   ) throws -> StateChange? {
     let state = actor.state
     if request.indexed == .stored {
-      indexValues = (IndexEntries(), isStored ? shared.indexes.values(of: state) : IndexEntries())
+      indexValues = (
+        IndexEntries(), isStored ? shared.indexes.values(of: state, actor.key) : IndexEntries()
+      )
     }
     if request.storesNothing { return nil }
     if try request.deletedState?.equals(state, shared.codec) == true { return nil }
@@ -305,10 +317,13 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       // An untouched state is stored only to fix its random values.
       if request.forbidsChanges, !isUntouched { throw ForbiddenChange() }
       if request.indexed == .new || request.indexed == .newAndOld {
-        let old =
-          request.indexed == .newAndOld && isStored
-          ? saved.map(shared.indexes.values) ?? indexValues.new : IndexEntries()
-        indexValues = (old, shared.indexes.values(of: state))
+        // Without a closure, which would check that it runs on the actor; see `withoutHop`.
+        var old = IndexEntries()
+        if request.indexed == .newAndOld, isStored {
+          old = indexValues.new
+          if let saved { old = shared.indexes.values(of: saved, actor.key) }
+        }
+        indexValues = (old, shared.indexes.values(of: state, actor.key))
       }
       isStored = true
       if !tracker.isRandom { randomSource = nil }

@@ -19,14 +19,14 @@ final class ActorType: Sendable {
   private let encodedMethods: [(name: SmallBytes, method: Method)]
   let pipelinesCalls: Bool
   let concurrencyMax: Int?
+  let retryPolicy: ActorRetryPolicy
+  /// Its `ActorInstance.Shared`.
+  let states: any StoredForm
   /// Sorted by ID.
   let indexes: [IndexCatalog.Index]
   /// The methods that look like reads, if the type does not list any.
   let unlistedReads: [String]
-  /// Throws if an actor could not be activated with a state. Gives its entries in the chosen indexes.
-  let checkState:
-    nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster, [IndexID])
-      async throws -> IndexEntries
+
   /// The indexes in which a stored state has another value at each activation.
   let randomIndexes:
     nonisolated(nonsending) @Sendable (StoredState, ActorAddress, ActorCluster) async -> [IndexID]
@@ -34,7 +34,7 @@ final class ActorType: Sendable {
   let indexFailures: @Sendable (IndexEntries) -> [IndexFailure]
   /// Whether that has found large actors whose migration is under way.
   let isMigrating: @Sendable () -> Bool
-  /// Without a method, it only works out the actor's index entries.
+  /// Without a method, it only works out the actor's index entries, or migrates its state.
   let perform: nonisolated(nonsending) @Sendable (MethodRun, Method?, ActorCluster) async -> Void
   private let dryRun: @Sendable (Method, Arguments, ActorCluster) async throws -> CallResult
 
@@ -67,6 +67,8 @@ final class ActorType: Sendable {
     }
     let owner = LinkedMethod.plain(String(reflecting: Actor.self))
     let shared = ActorInstance<Actor>.Shared()
+    states = shared
+    retryPolicy = Actor.retryPolicy
     let linked = LinkedMethod.all.filter { $0.owner == owner }
     unlistedReads =
       settings.readOnlyMethods == nil
@@ -75,18 +77,18 @@ final class ActorType: Sendable {
     dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
     perform = { await ActorType.perform($0, $1, on: Actor.self, shared, $2) }
     isMigrating = { shared.migrating.withLock { !$0.isEmpty } }
-    checkState = { shared.indexes.values(of: try await shared.check($0, of: $1, in: $2), in: $3) }
+
     randomIndexes = { stored, actor, cluster in
-      let turn = Turn()
-      turn.begin(actor, callers: [])
-      return await Turn.$current.withValue(turn) {
+      await Turn.withOwn(of: actor) {
         let instance = try? await ActorInstance(stored, shared, in: cluster, isReadable: false)
         return await instance?.randomIndexes(in: cluster) ?? []
       }
     }
     indexFailures = { shared.indexes.failures(in: $0) }
     indexes = shared.indexes.indexes
-    if let problem = settings.problem ?? shared.indexes.problem { throw refusal(problem) }
+    if let problem = settings.problem ?? shared.indexes.problem ?? retryPolicy.problem {
+      throw refusal(problem)
+    }
     guard (1...255).contains(name.utf8.count), !name.utf8.contains(UInt8(ascii: "/")) else {
       throw refusal("needs a `typeName` of 1 to 255 bytes without a slash")
     }
@@ -149,7 +151,7 @@ final class ActorType: Sendable {
         defer { run.isLoading.store(false, ordering: .relaxed) }
         instance = try await ActorInstance(
           run.storedState, shared, in: cluster,
-          isReadable: hasCollections
+          isReadable: hasCollections && !run.migrates
             && cluster.releaseCheck?.reads(shardOf: run.turn.actor) != false
             && !shared.migrating.withLock { $0.contains(.init(run.turn.actor.key)) })
         run.instance = instance
@@ -183,8 +185,10 @@ final class ActorType: Sendable {
     if var request = changeRequest(
       after: run, method, cluster.options, now: cluster.now.timeIntervalSince1970)
     {
-      if !shared.indexes.isEmpty { request.indexed = method == nil ? .stored : run.rules.indexed }
-      if method == nil {
+      let isVisit = method == nil && !run.migrates
+      request.migrates = run.migrates
+      if !shared.indexes.isEmpty { request.indexed = isVisit ? .stored : run.rules.indexed }
+      if isVisit {
         request.storesNothing = await !fixesRandomValues(of: instance, run, shared, cluster)
       }
       do throws(ActorError) {
@@ -194,7 +198,7 @@ final class ActorType: Sendable {
         }
         if request.deletedState != nil { run.instance = nil }
         if request.indexed == .stored || request.indexed != .none && run.state != nil {
-          setIndexEntries(of: run, instance.indexValues, shared, isVisit: method == nil)
+          setIndexEntries(of: run, instance.indexValues, shared, isVisit: isVisit)
         }
         return
       } catch {
@@ -238,7 +242,7 @@ final class ActorType: Sendable {
 
   /// An old value that the indexes lack is left to their fill, so that an old duplicate does not make its
   /// actor's calls fail.
-  private static func setIndexEntries<Actor>(
+  static func setIndexEntries<Actor>(
     of run: MethodRun, _ values: (old: IndexEntries, new: IndexEntries),
     _ shared: ActorInstance<Actor>.Shared, isVisit: Bool
   ) {
@@ -354,7 +358,7 @@ final class ActorType: Sendable {
 }
 
 extension Activation.Rules {
-  fileprivate var indexed: ChangeRequest.Indexed {
+  var indexed: ChangeRequest.Indexed {
     guard maintainsIndexes else { return .none }
     return isFillingIndexes && !hasTrappedIndex ? .newAndOld : .new
   }

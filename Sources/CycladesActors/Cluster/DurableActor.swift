@@ -37,6 +37,9 @@ public protocol DurableActor: DistributedActor, ActorSettings where ActorSystem 
   /// undo what a method has seen, so it must not tell that to an outside service or an awaited actor.
   static var pipelinesCalls: Bool { get }
 
+  /// How often and how soon the failed messages and timers of this type run again.
+  static var retryPolicy: ActorRetryPolicy { get }
+
   /// Encodes the state. Use `.codable(dropping:)` after removing a field, and `migrating(from:_:)` after
   /// replacing the type.
   static var stateCodec: StateCodec<State> { get }
@@ -53,6 +56,9 @@ extension DurableActor {
   /// False, so a method sees only committed state.
   public static var pipelinesCalls: Bool { false }
 
+  /// Delays that double from 100 ms to 30 seconds, and ``ActorOptions/messageAttemptsMax``.
+  public static var retryPolicy: ActorRetryPolicy { ActorRetryPolicy() }
+
   /// The deterministic `Codable` encoding.
   public static var stateCodec: StateCodec<State> { .codable() }
 
@@ -64,6 +70,11 @@ extension DurableActor {
   ///
   /// It is constant during a method. A task that no method has started reads 1.
   public var appVersionInForce: Int { Int(Turn.current?.appVersion ?? 1) }
+
+  /// Which attempt of its message or timer the current method is, from 1. A call reads 1.
+  ///
+  /// A run that a failover has cut short is not counted.
+  public var attemptNumber: Int { Turn.current?.attemptNumber ?? 1 }
 
   /// Sends a message that takes effect exactly once if the current method commits, and otherwise
   /// never. Messages from one actor to another run in the order of their sending.

@@ -53,19 +53,25 @@ public final class InMemoryActors: Sendable {
     cluster = ActorCluster(
       node: 1, types, options, [runtime], backend,
       clock: { [elapsed] in start + Double(elapsed.withLock { $0 }) / 1000 })
-    runtime.post { $0.manualTime = 0 }
+    runtime.post {
+      $0.manualTime = 0
+      $0.logEpoch = start
+    }
   }
 
-  private func withShard<Value: Sendable>(_ body: @escaping @Sendable (MemoryShard) -> Value) async
-    -> Value?
+  private func withShard<Value: Sendable>(
+    _ body: @escaping @Sendable (MemoryShard, Scheduler?) -> Value
+  )
+    async -> Value?
   {
     await cluster.runtimes[0].call { [elapsed] runtime in
       let shard = runtime.access as! MemoryShard
       defer {
         runtime.manualTime = shard.time
         elapsed.withLock { $0 = shard.time }
+        runtime.leader(of: 0)?.scheduler.wakeDueRetries()
       }
-      return body(shard)
+      return body(shard, runtime.leader(of: 0)?.scheduler)
     }
   }
 
@@ -76,18 +82,23 @@ public final class InMemoryActors: Sendable {
     }
   }
 
-  /// Moves ``ActorCluster/now`` forward. Each timer that falls due runs at its own time, and settles.
+  /// Moves ``ActorCluster/now`` forward. Each timer that falls due runs at its own time, and settles. So does each
+  /// retry under a declared ``DurableActor/retryPolicy``.
   public func advanceTime(by duration: Duration) async {
-    guard let end = await withShard({ $0.time + duration.logMilliseconds }) else { return }
-    repeat { await settle() } while await withShard({ $0.step(towards: end) }) == true
+    guard let end = await withShard({ shard, _ in shard.time + duration.logMilliseconds }) else {
+      return
+    }
+    repeat {
+      await settle()
+    } while await withShard({ $0.step(towards: end, retryAt: $1?.nextRetryTime) }) == true
   }
 
   /// Evicts all actors, as a failover does, so that only their `state` remains.
-  public func evictAll() async { await withShard { $0.term += 1 } }
+  public func evictAll() async { await withShard { shard, _ in shard.term += 1 } }
 
   /// Delays all commits until it is called with false. Returns the number of commands so far.
   @discardableResult package func holdCommits(_ holds: Bool) async -> Int {
-    await withShard { $0.hold(holds) } ?? 0
+    await withShard { shard, _ in shard.hold(holds) } ?? 0
   }
 }
 
@@ -108,9 +119,9 @@ final class MemoryShard: ShardAccess {
     machine.effects.onEvent = { [unowned self] in observer?.eventsChanged(in: 0) }
   }
 
-  /// Advances to the next timer; false if there is none until `end`.
-  func step(towards end: UInt64) -> Bool {
-    let next = machine.effects.nextDeadline ?? .max
+  /// Advances to the next timer or retry; false if there is none until `end`.
+  func step(towards end: UInt64, retryAt: UInt64?) -> Bool {
+    let next = min(machine.effects.nextDeadline ?? .max, retryAt ?? .max)
     time = max(time, min(next, end))
     machine.advance(to: time)
     while machine.effects.nextKeyExpiry ?? .max <= time { machine.advance(to: time) }

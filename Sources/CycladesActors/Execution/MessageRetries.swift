@@ -9,7 +9,7 @@ struct MessageRetries {
   private struct Backoff: Comparable {
     let until: Instant
     let number: UInt64
-    let delay: Duration
+    let failureCount: Int
 
     static func < (a: Self, b: Self) -> Bool { (a.until, a.number) < (b.until, b.number) }
   }
@@ -22,7 +22,8 @@ struct MessageRetries {
   /// Retries and first runs take turns.
   private var prefersRetry = false
 
-  private static let delays = Duration.milliseconds(100)...Duration.seconds(30)
+  /// Whether its instants are log times, as they are under a declared `ActorRetryPolicy`.
+  var usesLogTime = false
 
   /// When the next retry is due.
   var dueAt: Instant? { backoffs.min?.until }
@@ -42,22 +43,22 @@ struct MessageRetries {
 
   mutating func started(_ message: Message) { prefersRetry = !hasFailed(message) }
 
-  /// Returns the time until its retry.
-  mutating func failed(_ message: Message, at now: Instant) -> Duration {
-    var delay = Self.delays.lowerBound
-    if backoffs.min?.number == message.number {
-      delay = min(backoffs.removeMin().delay * 2, Self.delays.upperBound)
-    }
-    backoffs.insert(Backoff(until: now + delay, number: message.number, delay: delay))
+  /// How often a message that has just run had failed under this leader before.
+  func failureCount(of message: Message) -> Int {
+    backoffs.min.flatMap { $0.number == message.number ? $0.failureCount : nil } ?? 0
+  }
+
+  mutating func backOff(from message: Message, until time: Instant, failureCount: Int) {
+    if backoffs.min?.number == message.number { backoffs.removeMin() }
+    backoffs.insert(Backoff(until: time, number: message.number, failureCount: failureCount))
     if message.timer == nil {
       failedHead = message.number
     } else {
       lastFailedTimer = max(lastFailedTimer, message.number)
     }
-    return delay
   }
 
-  private func hasFailed(_ message: Message) -> Bool {
+  func hasFailed(_ message: Message) -> Bool {
     message.timer == nil ? message.number == failedHead : message.number <= lastFailedTimer
   }
 }

@@ -28,6 +28,8 @@ final class MethodRun: @unchecked Sendable {
   var visit: Visit?
   /// The indexes for which that has not been possible.
   var indexFailures: [IndexFailure] = []
+  /// Set while the run stores a state in its new form.
+  var migrates = false
   /// Set while durable collections are decoded, which may take longer than `methodTimeout`.
   let isLoading = Atomic(false)
 
@@ -66,6 +68,7 @@ final class MethodRun: @unchecked Sendable {
     if !isKnownUniquelyReferenced(&turn) { turn = Turn() }
     turn.begin(activation.actor, callers: work.callers)
     turn.appVersion = rules.appVersion
+    turn.attemptNumber = work.call == nil ? 1 + (work.message?.attemptCount ?? 0) : 1
     turn.usesLatestFormats = rules.usesLatestFormats
     work.activation = activation
     self.work = work

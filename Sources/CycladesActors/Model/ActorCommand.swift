@@ -44,8 +44,18 @@ struct MessageFailure: Sendable {
   var number: UInt64
   /// The message is set aside after this many failures of the same kind.
   var countMax: UInt64
-  var isCrash: Bool
+  var flags: Flags
   var reason: String
+
+  struct Flags: OptionSet {
+    let rawValue: UInt8
+
+    static var crash: Self { Self(rawValue: 1) }
+    /// The message keeps the reason and the time. It and the flag below need cluster version 9.
+    static var keepsCause: Self { Self(rawValue: 2) }
+    /// The run does not count as an attempt.
+    static var excused: Self { Self(rawValue: 4) }
+  }
 }
 
 /// The commands of an `ActorShard`. Their bytes are stored in logs.
@@ -118,7 +128,7 @@ package struct ActorCommand: Sendable {
       failure.actor.append(to: &output)
       output.append(littleEndian: failure.number)
       output.append(littleEndian: failure.countMax)
-      output.append(UInt8(failure.isCrash ? 1 : 0))
+      output.append(failure.flags.rawValue)
       output.append(field: failure.reason)
     case .resolve(let number, let retries):
       output.append(UInt8(6))
@@ -181,7 +191,7 @@ package struct ActorCommand: Sendable {
       kind = .fail(
         try MessageFailure(
           actor: ActorAddress(from: &input), number: input.number(),
-          countMax: input.number(), isCrash: input.number(UInt8.self) != 0, reason: input.text()))
+          countMax: input.number(), flags: .init(rawValue: input.number()), reason: input.text()))
     case 6: kind = try .resolve(input.number(), retries: input.number(UInt8.self) != 0)
     case 7: kind = try .acknowledge(target: input.number(), through: input.number())
     case 8:

@@ -27,6 +27,8 @@ public struct ActorError: Error, CustomStringConvertible {
     public static let keyReused = Code(description: "keyReused")
     /// The call has run under its idempotency key, and its result was deleted with the actor.
     public static let erased = Code(description: "erased")
+    /// The actor has changed since it was inspected, so it was not edited.
+    public static let changed = Code(description: "changed")
     /// An ``ActorIndex`` cannot be queried yet, because it does not have all actors.
     public static let indexIncomplete = Code(description: "indexIncomplete")
     /// The method, or the call as a whole, took too long.

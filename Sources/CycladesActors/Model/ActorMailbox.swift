@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesState
 import DequeModule
 
@@ -13,6 +14,12 @@ struct Message: Codable {
   var crashes: UInt64?
   /// The log time at which it entered the mailbox. Format 2 adds it.
   var arrivedAt: UInt64?
+  /// Format 3 adds it, from cluster version 9 on.
+  var lastFailure: ActorRecord.Failure?
+
+  var hasFailed: Bool { failures != nil || crashes != nil }
+  /// The runs that count towards its retry policy.
+  var attemptCount: Int { Int(clamping: (failures ?? 0) + (crashes ?? 0)) }
 }
 
 /// The messages that wait for one actor.
@@ -32,6 +39,12 @@ struct ActorMailbox: Codable {
 
   /// In the order of their arrival.
   var all: [Message] { (messages + (timers ?? [])).sorted { $0.number < $1.number } }
+
+  /// The oldest message that has failed.
+  var firstFailed: Message? {
+    [messages.first, timers?.first(where: \.hasFailed)].compactMap(\.self).filter(\.hasFailed)
+      .min { $0.number < $1.number }
+  }
 
   var timerMessages: [Message] {
     firedTimers.isEmpty ? [] : (timers ?? messages).filter { $0.timer != nil }

@@ -39,7 +39,8 @@ public struct ActorOptions: Sendable {
   public var queuedCallsMax = 10_000
   /// The number of waiting messages at which a mailbox is full. It also is at 64 MiB.
   public var mailboxMax = 10_000
-  /// A message or timer is set aside when it has failed this often; `nil` retries it without end.
+  /// A message or timer is set aside when it has failed this often; `nil` retries it without end. A type's
+  /// ``DurableActor/retryPolicy`` may have a limit of its own.
   public var messageAttemptsMax: Int?
   /// Whether a new release refuses to start, and holds the app version back, if it cannot read the
   /// stored actors. The status reports them either way.

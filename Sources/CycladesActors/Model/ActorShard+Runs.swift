@@ -19,6 +19,16 @@ extension ActorShard: RunOwner {
   enum Location {
     case memory(StoredState?)
     case runs(RunLookup)
+
+    /// It blocks.
+    func read() throws -> StoredState? {
+      switch self {
+      case .memory(let state): return state
+      case .runs(var lookup):
+        try lookup.finish()
+        return StoredState(found: lookup)
+      }
+    }
   }
 
   var countByType: [String: Int] {
@@ -64,22 +74,24 @@ extension ActorShard: RunOwner {
 
   // MARK: Seals
 
-  private func bufferedStates(withValues: Bool = true) -> RowBuffer {
+  private func bufferedStates(withValues: Bool = true, under prefix: [UInt8] = []) -> RowBuffer {
     var rows = RowBuffer(byteCountEstimate: withValues ? bufferedByteCount : 0)
     var name: [UInt8] = []
-    func add(_ type: SmallBytes, _ key: SmallBytes, _ kind: RowKind, _ value: RawSpan) {
+    func setName(_ type: SmallBytes, _ key: SmallBytes) -> Bool {
       name.removeAll(keepingCapacity: true)
       type.withBytes { type in
         key.withBytes { RowKey.append(RowKey.states, type: type, key: $0, to: &name) }
       }
-      rows.add(name.rawSpan, kind, value)
+      return name.starts(with: prefix)
     }
     states.forEachState { type, key, state in
-      guard withValues else { return add(type, key, .value, RawSpan()) }
-      state.withRow { add(type, key, .value, $0) }
+      guard setName(type, key) else { return }
+      guard withValues else { return rows.add(name.rawSpan, .value, RawSpan()) }
+      state.withRow { rows.add(name.rawSpan, .value, $0) }
     }
     cold?.changes.forEachState(notIn: states) { type, key, change in
-      change.bytes.withBytes { add(type, key, $0.isEmpty ? .tombstone : .deltas, $0) }
+      guard setName(type, key) else { return }
+      change.bytes.withBytes { rows.add(name.rawSpan, $0.isEmpty ? .tombstone : .deltas, $0) }
     }
     return rows
   }
@@ -128,7 +140,7 @@ extension ActorShard: RunOwner {
     -> StateCursor
   {
     var all = checkedRuns
-    all.seal(bufferedStates(withValues: withValues), at: 0, compacts: false)
+    all.seal(bufferedStates(withValues: withValues, under: prefix), at: 0, compacts: false)
     let start = prefix + (key.map { Array($0.utf8) + [0] } ?? [])
     return StateCursor(
       rows: try all.cursor(from: start, fold: withValues ? Self.fold : nil), prefix: prefix,
@@ -195,19 +207,27 @@ struct StateCursor: Sendable {
   /// Blocks. Not to be called after the end.
   func next() throws -> (actor: ActorAddress, state: StoredState)? {
     var found: (ActorAddress, StoredState)?
-    var isInside = true
-    while isInside, found == nil,
+    _ = try nextRow { key, value in
+      let path = [UInt8](copying: key.extracting(droppingFirst: RowKey.states.count))
+      found = (
+        ActorAddress(path: ExactString(String(decoding: path, as: UTF8.self))),
+        withValues ? StoredState(row: value) : StoredState()
+      )
+    }
+    return found
+  }
+
+  /// Like `next`, with the row as it is stored; false at the end.
+  func nextRow(_ body: (_ key: RawSpan, _ value: RawSpan) -> Void) throws -> Bool {
+    var (isInside, isFound) = (true, false)
+    while isInside, !isFound,
       try rows.next({ key, kind, value in
         isInside = key.extracting(first: prefix.count).hasSameBytes(as: prefix.rawSpan)
-        guard isInside, kind != .tombstone else { return }
-        let path = [UInt8](copying: key.extracting(droppingFirst: RowKey.states.count))
-        found = (
-          ActorAddress(path: ExactString(String(decoding: path, as: UTF8.self))),
-          withValues ? StoredState(row: value) : StoredState()
-        )
+        isFound = isInside && kind != .tombstone
+        if isFound { body(key, value) }
       })
     {}
-    return found
+    return isFound
   }
 }
 

@@ -1,3 +1,4 @@
+import CycladesOperations
 package import CycladesReplication
 package import CycladesState
 import HashTreeCollections
@@ -171,7 +172,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       if renames == nil { renames = RenamedMethods() }
       renames?.merge(methods)
     case .dropUpload(let upload): uploads.dropUpload(upload)
-    case .fail(let failure): record(failure)
+    case .fail(let failure): record(failure, at: context.time)
     case .resolve(let number, let retries):
       let message = held?.setAside.remove(number)
       if let message, retries { enqueue(message.envelope, at: context.time, timer: message.timer) }
@@ -335,6 +336,19 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     return wasSet
   }
 
+  /// The timers of one actor that have not fired.
+  func timers(of actor: ActorAddress, in effects: Effects) -> [(
+    name: String, deadline: UInt64, call: Invocation
+  )] {
+    let (coder, path) = (CommandCoder<ActorShard>(), actor.path)
+    return (timers[path] ?? []).sorted().compactMap { name in
+      guard let timer = effects.timer(named: Self.name(of: name, path)),
+        case .fire(_, let message) = try? coder.command(from: timer.command).kind
+      else { return nil }
+      return (name.text, timer.deadline, message.invocation)
+    }
+  }
+
   /// The timers whose methods have yet to run, given the machine's scheduled commands.
   func pendingTimers(_ commands: [[UInt8]], mailboxesMax: Int = .max)
     -> [(name: String, message: Envelope)]
@@ -367,14 +381,14 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   mutating func enqueue(
     _ envelope: Envelope, at time: UInt64, timer: ExactString? = nil, announces: Bool = true,
-    failures: UInt64? = nil, crashes: UInt64? = nil
+    failures: UInt64? = nil, crashes: UInt64? = nil, lastFailure: ActorRecord.Failure? = nil
   ) {
     messageCount += 1
     let path = envelope.actor.path
     let hasOutbox = format >= .outbox
     let message = Message(
       number: messageCount, invocation: envelope.invocation, timer: timer, failures: failures,
-      crashes: crashes, arrivedAt: hasOutbox ? time : nil)
+      crashes: crashes, arrivedAt: hasOutbox ? time : nil, lastFailure: lastFailure)
     withMailbox(path) { mailbox in
       if announces, mailbox.head == nil || hasOutbox && timer != nil {
         // A deposed leader may have registered it after the upgrade, and it would retain all events.
@@ -391,12 +405,18 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     }
   }
 
-  private mutating func record(_ failure: MessageFailure) {
+  private mutating func record(_ failure: MessageFailure, at time: UInt64) {
     let path = failure.actor.path
     guard var message = mailboxes[path]?.runnable(failure.number) else { return }
-    let count = ((failure.isCrash ? message.crashes : message.failures) ?? 0) + 1
+    let isCrash = failure.flags.contains(.crash)
+    let count =
+      ((isCrash ? message.crashes : message.failures) ?? 0)
+      + (failure.flags.contains(.excused) ? 0 : 1)
     guard count >= failure.countMax else {
-      if failure.isCrash { message.crashes = count } else { message.failures = count }
+      if isCrash { message.crashes = count } else { message.failures = count }
+      if failure.flags.contains(.keepsCause) {
+        message.lastFailure = .init(time: time, reason: failure.reason)
+      }
       return withMailbox(path) { $0.update(message) }
     }
     _ = withMailbox(path) { $0.remove(message.number) }

@@ -17,6 +17,10 @@ struct TurnEffects: Sendable {
   var restores = false
   /// Whether the results of the actor's idempotency keys go too. That is a record of its own.
   var erases = false
+  /// Whether it is an edit by hand, which the leader logs.
+  var isEdit = false
+  /// The number of a message that is set aside by hand, or 0. That is a record of its own.
+  var setsAside: UInt64 = 0
   var messages: [Envelope] = []
   var timers: [Timer] = []
 

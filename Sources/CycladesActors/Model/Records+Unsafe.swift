@@ -3,15 +3,6 @@ import CycladesState
 // Reading and building records in place. A field is a 32-bit size and that many bytes.
 
 extension ByteReader {
-  /// The bytes of a field.
-  @_lifetime(self: copy self) @_lifetime(copy self) @inline(__always)
-  mutating func fieldSpan() throws -> RawSpan {
-    guard let size = read(UInt32.self), let bytes = readSpan(byteCount: Int(size)) else {
-      throw ReplicationError(.incompatibleVersion, "a record is truncated")
-    }
-    return bytes
-  }
-
   /// Some fields, with their sizes.
   @_lifetime(self: copy self) @_lifetime(copy self)
   mutating func fields(_ count: Int) throws -> RawSpan {

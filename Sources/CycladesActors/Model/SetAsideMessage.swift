@@ -1,7 +1,7 @@
 import CycladesState
 
-/// A message or timer that no longer runs by itself, because it crashed a node or used up
-/// ``ActorOptions/messageAttemptsMax``. Other systems call it a dead letter.
+/// A message or timer that no longer runs by itself, because it crashed a node, used up its attempts or was set
+/// aside by hand. Other systems call it a dead letter.
 public struct SetAsideMessage: Sendable, Identifiable, CustomStringConvertible {
   /// Unique in the cluster. A message gets a new one each time that it is set aside.
   public let id: String
@@ -13,13 +13,13 @@ public struct SetAsideMessage: Sendable, Identifiable, CustomStringConvertible {
   public let timer: String?
   /// How its last run ended.
   public let reason: String
-  private let arguments: [SmallBytes]
+  package let arguments: [[UInt8]]
 
   init(_ stored: SetAsideList.Entry, shard: Int) {
     id = EventPosition(shard: shard, index: stored.number).description
     actor = stored.envelope.actor
     method = stored.envelope.invocation.method
-    arguments = Array(stored.envelope.invocation.arguments)
+    arguments = stored.envelope.invocation.arguments.copied
     timer = stored.timer?.text
     reason = stored.reason
   }
@@ -28,10 +28,7 @@ public struct SetAsideMessage: Sendable, Identifiable, CustomStringConvertible {
   public func argument<Value: Codable & Sendable>(at index: Int, as type: Value.Type = Value.self)
     throws -> Value
   {
-    guard arguments.indices.contains(index) else {
-      throw ActorError(.misuse, actor, .notDone, "\(method) has no argument at index \(index)")
-    }
-    return try arguments[index].decoded(droppingUnknownFields: true)
+    try arguments.argument(at: index, of: method, actor)
   }
 
   /// One line with the ID, the actor, the method, any timer and the reason.

@@ -29,6 +29,7 @@ final class Turn: @unchecked Sendable {
   private(set) var actor = ActorAddress(type: "", key: "")
   var method = ""
   var appVersion: Int32 = 1
+  var attemptNumber = 1
   /// See `Activation.Rules`.
   var usesLatestFormats = false
   /// Whether a watch has called the method, directly or through others.
@@ -51,6 +52,15 @@ final class Turn: @unchecked Sendable {
     self.callers = callers
     isReadOnly = false
     blame = nil
+  }
+
+  /// Lets `body` make instances of an actor outside its runs.
+  nonisolated(nonsending) static func withOwn<Value>(
+    of actor: ActorAddress, _ body: nonisolated(nonsending) () async throws -> Value
+  ) async rethrows -> Value {
+    let turn = Turn()
+    turn.begin(actor, callers: [])
+    return try await $current.withValue(turn) { try await body() }
   }
 
   /// Lets the runtime make calls in the actor's name after the method, until the next `end`.

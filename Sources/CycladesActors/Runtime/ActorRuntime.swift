@@ -3,6 +3,7 @@ import CycladesReplication
 import CycladesState
 import CycladesTransport
 import DequeModule
+import FoundationEssentials
 import Logging
 
 /// What happened on a reactor, for metrics.
@@ -38,6 +39,13 @@ final class ActorRuntime {
   var coldReadCounts: [Int]
   /// The log time of actors in memory, which their test controls.
   var manualTime: UInt64?
+  /// What log time 0 stands for.
+  var logEpoch = Date(timeIntervalSince1970: 0)
+  /// By type, those that differ from the default. Set before the start.
+  var retryPolicies: [String: ActorRetryPolicy] = [:]
+  /// `nil` without a release check. Set before the start.
+  var outdatedStates: OutdatedStates?
+  let reads = ShardReads()
   private(set) var kinds: [String: ActorKind] = [:]
   /// Set before the start.
   var methodNames = MethodNames()
@@ -149,6 +157,7 @@ final class ActorRuntime {
     frames = Frames { _, _ in }
     limiter = nil
     reader.stop()
+    reads.tick(at: Instant(nanoseconds: .max))
     for term in terms { term?.end() }
     calls.take()?.abandon()
     workers.take()?.stop()
@@ -180,6 +189,7 @@ final class ActorRuntime {
     }
     for (_, sessions) in watchSessions.sorted(by: { $0.key < $1.key }) { sessions.tick() }
     if load.isDue(at: reactor.now) { reportLoad(workers) }
+    reads.tick(at: reactor.now)
     backpressure.tick()
     memory?.tick(self)
     calls.tick()

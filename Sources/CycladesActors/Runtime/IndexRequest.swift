@@ -13,7 +13,12 @@ struct IndexRequest: Codable {
     var shards: ShardSet?
     /// In place of all that: the shard of the actor that has the `claim`, which another leader has.
     var owner: UInt32?
+    /// For `ReadRequest.count`.
+    var count: Int?
   }
+
+  /// Hears of each copy of a shard that has given rows, and of the last of them.
+  typealias Witness = (_ shard: UInt32, ActorShard, _ last: [UInt8]) -> Void
 
   /// The index must be complete, if one is given.
   var type: ExactString?
@@ -46,6 +51,14 @@ struct IndexRequest: Codable {
   }
 
   func serve(in shard: UInt32, _ runtime: ActorRuntime, _ answer: @escaping (SmallBytes?) -> Void) {
+    serve(in: shard, runtime, failed: answer) { answer(try? SmallBytes(encoding: $0)) }
+  }
+
+  /// - Parameter answer: Takes the answer in place of a page.
+  func serve(
+    in shard: UInt32, _ runtime: ActorRuntime, failed answer: @escaping (SmallBytes?) -> Void,
+    witness: Witness? = nil, done reply: @escaping (Page) -> Void
+  ) {
     runtime.confirmReads(of: shard, and: shards) { replicas in
       guard let own = replicas.first?.machine else { return answer(nil) }
       let read = replicas.map(\.shard)
@@ -53,8 +66,8 @@ struct IndexRequest: Codable {
         guard let reason = incompleteness(in: machine.state, runtime) else { continue }
         return answer(CallResult.failure(.indexIncomplete, reason).encoded)
       }
-      func reply(_ page: Page) { answer(try? SmallBytes(encoding: page)) }
-      func searchAll() { search(read, runtime, failed: answer, reply) }
+
+      func searchAll() { search(read, runtime, witness, failed: answer, reply) }
       guard let claim else { return searchAll() }
       // Only a hit counts. A miss is certain once every shard has said that its index is complete.
       findOwner(of: claim, in: own.state, runtime) { owner in
@@ -62,7 +75,7 @@ struct IndexRequest: Codable {
         guard read.contains(owner) else {
           return reply(Page(rows: [], owner: owner))
         }
-        search([owner], runtime, failed: answer) {
+        search([owner], runtime, witness, failed: answer) {
           $0.rows.isEmpty ? runtime.later(searchAll) : reply(Page(rows: $0.rows, shards: shards))
         }
       }
@@ -88,7 +101,7 @@ struct IndexRequest: Codable {
 
   /// Merges the pages of some shards, as far as all of them have come.
   private func search(
-    _ read: [UInt32], _ runtime: ActorRuntime,
+    _ read: [UInt32], _ runtime: ActorRuntime, _ witness: Witness?,
     failed: @escaping (SmallBytes?) -> Void, _ done: @escaping (Page) -> Void
   ) {
     var merged = Page(rows: [], shards: shards.map { _ in ShardSet(read) })
@@ -112,7 +125,7 @@ struct IndexRequest: Codable {
       guard machine.state.mayHaveIndexRows(in: range) else { continue }
       let state = machine.state
       waiting += 1
-      search(state, in: shard, runtime) {
+      search(state, in: shard, runtime, witness: witness) {
         if !exchange(&hasFailed, with: true) { failed($0) }
       } done: {
         add($0)
@@ -124,7 +137,8 @@ struct IndexRequest: Codable {
   /// - Parameter failed: Takes the answer in place of a page.
   func search(
     _ state: ActorShard, after earlier: [[UInt8]] = [], number: Int = 0, in shard: UInt32,
-    _ runtime: ActorRuntime, failed: @escaping (SmallBytes?) -> Void, done: @escaping (Page) -> Void
+    _ runtime: ActorRuntime, witness: Witness? = nil, failed: @escaping (SmallBytes?) -> Void,
+    done: @escaping (Page) -> Void
   ) {
     let countMax = min(max(1, countMax), Self.countMax)
     let (part, afterGap) = state.indexGaps?.divide(range) ?? (range, nil)
@@ -132,12 +146,15 @@ struct IndexRequest: Codable {
       part, in: state.runs, countMax: countMax - earlier.count,
       lookahead: min(1 << (3 * number), 4096))
     let (learn, epoch) = (state.indexGaps?.beginSearch(), state.epoch)
+    // Only a witness keeps the copy, because writes to the shard would have to copy what it shares.
+    let report = witness.map { witness in { witness(shard, state, $0) } }
     runtime.reader.finish(search, decode: { $0 }) { result in
       learn?((try? result.get())?.deadRanges ?? [])
       guard runtime.workers != nil else { return }
       switch result {
       case .success(let found):
         runtime.coldReadCounts[Int(shard)] += found.readCount
+        if let last = found.keys.last { report?(last) }
         let page = Page(rows: earlier + found.keys, rest: found.rest.map(rest) ?? afterGap)
         guard let rest = page.rest, page.rows.count < countMax, number + 1 < Self.searchesMax else {
           return done(page)
@@ -147,7 +164,8 @@ struct IndexRequest: Codable {
             return done(page)
           }
           IndexRequest(type: type, index: index, range: rest, countMax: countMax).search(
-            state, after: page.rows, number: number + 1, in: shard, runtime, failed: failed,
+            state, after: page.rows, number: number + 1, in: shard, runtime, witness: witness,
+            failed: failed,
             done: done)
         }
       case .failure(let error) where error.isPermanent: failed(error.result(.notDone).encoded)

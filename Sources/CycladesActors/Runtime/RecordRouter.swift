@@ -17,6 +17,8 @@ final class RecordRouter: ShardObserver {
 
   func eventsChanged(in shard: UInt32) { runtime.leader(of: shard)?.eventsChanged() }
 
+  func outdatedTypes(in shard: UInt32) -> [String]? { runtime.outdatedStates?.types(in: shard) }
+
   func received(_ frame: RawSpan, from node: NodeID) {
     arrived.append(littleEndian: node.rawValue)
     arrived.append(sized: frame)
@@ -90,6 +92,7 @@ final class RecordRouter: ShardObserver {
         isPending ? .pending(id) : .redirect(id, leader: nil, isVoid: false), about: shard,
         to: sender)
     case .pending(let id): runtime.calls.confirmed(id, in: shard, by: sender)
+    case .recount(let id): runtime.outdatedStates?.requestCount(id, of: shard)
     case .memory(let isFull): runtime.memory?.note(sender, isFull: isFull, at: runtime.reactor.now)
     case .alarm(let number, let isRaised):
       guard let alarm = StorageBudget.Alarm(rawValue: number) else { return }

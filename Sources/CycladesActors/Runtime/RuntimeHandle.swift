@@ -94,13 +94,19 @@ final class RuntimeHandle: Sendable {
     switch await call({ $0.access.machine(of: shard)?.state.locate(name.rawSpan) }) ?? nil {
     case nil: return nil
     case .memory(let state): return .success(state)
-    case .runs(let lookup):
-      return await offload {
-        Result {
-          var lookup = lookup
-          try lookup.finish()
-          return StoredState(found: lookup)
-        }
+    case let location?: return await offload { Result(catching: location.read) }
+    }
+  }
+
+  /// Waits until all runs of a shard that have ended are committed; false if its leader here has resigned.
+  func awaitCommits(in shard: UInt32) async -> Bool {
+    await Resumption<Bool>.wait { caller in
+      post { runtime in
+        runtime.collectOutcomes()
+        guard let leader = runtime.leader(of: shard) else { return caller.resume(false) }
+        leader.gate.hold { caller.resume($0) }
+      } orDropped: {
+        caller.resume(false)
       }
     }
   }

@@ -1,3 +1,4 @@
+import CycladesOperations
 import CycladesPlanted
 import CycladesReplicated
 import CycladesReplication
@@ -108,18 +109,63 @@ final class Scheduler {
 
   /// Returns the time until the message is retried.
   func backOff(_ activation: Activation, from message: Message) -> Duration {
+    let policy = runtime.retryPolicies[activation.actor.type]
+    let known = activation.retries.failureCount(of: message)
+    let count = 1 + max(known, policy == nil ? 0 : message.attemptCount)
+    let delay = (policy ?? ActorRetryPolicy()).delay(afterFailures: count)
+    activation.retries.usesLogTime = policy != nil
+    backOff(activation, from: message, until: now(for: activation) + delay, failureCount: count)
+    return delay
+  }
+
+  private func backOff(
+    _ activation: Activation, from message: Message, until time: Instant, failureCount: Int
+  ) {
     if !exchange(&activation.isBackingOff, with: true) { backingOff.append(activation) }
-    return activation.retries.failed(message, at: runtime.reactor.now)
+    activation.retries.backOff(from: message, until: time, failureCount: failureCount)
+  }
+
+  /// Continues the wait that a declared policy has begun under an earlier leader; false if there is none.
+  private func resumeBackoff(_ activation: Activation, from message: Message) -> Bool {
+    guard let failure = message.lastFailure, message.attemptCount > 0,
+      !activation.retries.hasFailed(message),
+      let policy = runtime.retryPolicies[activation.actor.type]
+    else { return false }
+    activation.retries.usesLogTime = true
+    let time =
+      Self.instant(ofLogTime: min(failure.time, runtime.logTime))
+      + policy.delay(afterFailures: message.attemptCount)
+    backOff(activation, from: message, until: time, failureCount: message.attemptCount)
+    return true
+  }
+
+  private static func instant(ofLogTime time: UInt64) -> Instant {
+    Instant(nanoseconds: 0) + .milliseconds(time)
+  }
+
+  private func now(for activation: Activation) -> Instant {
+    activation.retries.usesLogTime ? Self.instant(ofLogTime: runtime.logTime) : runtime.reactor.now
+  }
+
+  /// The log time of the next retry under a declared policy that is not due yet.
+  var nextRetryTime: UInt64? {
+    backingOff.lazy.filter(\.retries.usesLogTime).compactMap(\.retries.dueAt)
+      .map { ($0.nanoseconds + 999_999) / 1_000_000 }.filter { [runtime] in $0 > runtime.logTime }
+      .min()
+  }
+
+  func wakeDueRetries() {
+    for activation in backingOff {
+      if activation.retries.dueAt.map({ $0 <= now(for: activation) }) ?? true { wake(activation) }
+      activation.isBackingOff = activation.retries.dueAt != nil
+    }
+    backingOff.removeAll { !$0.isBackingOff }
   }
 
   func tick(activationsMax: Int) {
     if let machine = runtime.access.machine(of: shard) { appVersion = Int32(machine.appVersion) }
     let now = runtime.reactor.now
-    for activation in backingOff {
-      if activation.retries.dueAt ?? now <= now { wake(activation) }
-      activation.isBackingOff = activation.retries.dueAt != nil
-    }
-    backingOff.removeAll { !$0.isBackingOff }
+    wakeDueRetries()
     for activation in exchange(&held, with: []) {
       activation.isHeld = false
       wake(activation)
@@ -318,7 +364,8 @@ final class Scheduler {
       activation.job.append(work)
     }
     activation.mayHaveMessages = mailbox != nil
-    while let first = activation.retries.next(in: mailbox, at: runtime.reactor.now) {
+    while let first = activation.retries.next(in: mailbox, at: now(for: activation)) {
+      if resumeBackoff(activation, from: first) { continue }
       let permit = first.crashes == nil ? nil : SuspectPermit.take()
       if first.crashes != nil, permit == nil {
         _ = backOff(activation, from: first)

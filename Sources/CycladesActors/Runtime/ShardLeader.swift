@@ -333,7 +333,10 @@ final class ShardLeader {
       key?.digest = nil
     }
     let erases = work.effects?.erases == true && activation.rules.usesLatestFormats
-    let nameByteCount = activation.name.count * (erases ? 2 : 1)
+    let setAside = work.effects.flatMap { failure(byHand: $0.setsAside, of: activation.actor) }
+    let nameByteCount =
+      activation.name.count * (erases || setAside != nil ? 2 : 1)
+      + (setAside?.reason.utf8.count ?? 0)
     gate.append(byteCount: nameByteCount + work.byteCount + keyByteCount - stagedByteCount) {
       prefix?.append(to: &$0)
       Commit.append(
@@ -342,6 +345,7 @@ final class ShardLeader {
         to: &$0)
       work.indexChange.take()?.append(name: activation.name, to: &$0)
       if erases { ActorCommand(.erase(activation.actor)).append(to: &$0) }
+      if let setAside { ActorCommand(.fail(setAside)).append(to: &$0) }
     }
     if isDelta { sealer.rebaseIfDue(activation, runtime.budget) }
     scheduler.weigh(activation)
@@ -359,7 +363,10 @@ final class ShardLeader {
       if work.changesState { watchers.noteChange(of: activation) }
       activation.heldByteCount -= work.byteCount
       scheduler.wake(activation)
-      if let effects = work.effects { relay.committed(effects.messages) }
+      if let effects = work.effects {
+        relay.committed(effects.messages)
+        if effects.isEdit || effects.setsAside != 0 { logRepair(effects, work) }
+      }
       guard let call = work.call else {
         if work.hasFailed { messageFailed(work, activation) }
         runtime.slots.release(work)
@@ -389,6 +396,25 @@ final class ShardLeader {
     runtime.slots.release(work)
   }
 
+  // MARK: Repairs
+
+  private func failure(byHand number: UInt64, of actor: ActorAddress) -> MessageFailure? {
+    guard number != 0 else { return nil }
+    let cause = machine?.state.mailbox(of: actor)?.runnable(number)?.lastFailure?.reason
+    return MessageFailure(
+      actor: actor, number: number, countMax: 1, flags: [],
+      reason: "set aside by hand" + (cause.map { " after: \($0)" } ?? ""))
+  }
+
+  /// Without values, because a log has more readers than the data.
+  private func logRepair(_ effects: TurnEffects, _ work: Work) {
+    let caller =
+      "\(work.clientCall == nil ? "node" : "a client of node") \(work.call?.origin ?? runtime.node)"
+    runtime.logger.notice(
+      effects.isEdit ? "an actor was edited" : "a message to an actor was set aside by hand",
+      metadata: ["actor": "\(work.activation!.actor)", "by": "\(caller)"])
+  }
+
   // MARK: Failed messages
 
   /// After how many failures of this kind the message is set aside. One that waits for a release never is.
@@ -397,12 +423,18 @@ final class ShardLeader {
       return 1
     }
     if let blame = work.blame { return blame == .trapped ? 1 : Self.suspicionsMax }
-    let isExcused = work.isExcused || CallResult(decoding: work.result).needsAnotherRelease
-    return isExcused && !planted("rolloutSetsAside") ? nil : runtime.options.messageAttemptsMax
+    if isExcused(work) { return nil }
+    return work.activation.flatMap { runtime.retryPolicies[$0.actor.type]?.attemptsMax }
+      ?? runtime.options.messageAttemptsMax
   }
 
-  /// Counts a message's failure in the log. Without a limit only the first is counted, which tells
-  /// senders that the mailbox is stuck.
+  private func isExcused(_ work: Work) -> Bool {
+    (work.isExcused || CallResult(decoding: work.result).needsAnotherRelease)
+      && !planted("rolloutSetsAside")
+  }
+
+  /// Counts a message's failure in the log. Of those that are excused or find a full disk, only the first is
+  /// recorded, which tells senders that the mailbox is stuck.
   func recordFailure(of work: Work) {
     // It only waits for room, or for a repair.
     if case .failure(let code, _, _) = CallResult(decoding: work.result), work.blame == nil,
@@ -412,11 +444,15 @@ final class ShardLeader {
     }
     let countMax = failuresMax(of: work)
     guard let message = work.message, let activation = work.activation,
-      countMax != nil || message.failures == nil
+      countMax != nil || message.failures == nil || !isExcused(work) && !runtime.budget.isDiskFull
     else { return }
+    var flags: MessageFailure.Flags = work.blame == nil ? [] : .crash
+    if runtime.access.usesLatestFormats {
+      flags.formUnion(countMax == nil && isExcused(work) ? [.keepsCause, .excused] : .keepsCause)
+    }
     let failure = MessageFailure(
       actor: activation.actor, number: message.number, countMax: UInt64(countMax ?? .max),
-      isCrash: work.blame != nil, reason: CallResult(decoding: work.result).reason)
+      flags: flags, reason: CallResult(decoding: work.result).reason)
     gate.append(.fail(failure), byteCount: activation.name.count + failure.reason.utf8.count)
   }
 

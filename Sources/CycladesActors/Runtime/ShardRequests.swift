@@ -28,6 +28,9 @@ enum ShardRequests {
     if method == IndexRequest.method, let request: IndexRequest = try? encoded.decoded() {
       return request.serve(in: shard, runtime, answer)
     }
+    if method == ReadRequest.method, let request: ReadRequest = try? encoded.decoded() {
+      return runtime.reads.serve(request, id, in: shard, runtime, answer)
+    }
     if method == ClaimInquiry.method, let inquiry: ClaimInquiry = try? encoded.decoded() {
       return inquiry.serve(at: leader, runtime, answer)
     }

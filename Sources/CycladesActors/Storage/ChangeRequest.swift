@@ -24,4 +24,6 @@ struct ChangeRequest: Sendable {
   var appVersion: Int32 = 1
   /// Set if only the indexed values are needed.
   var storesNothing = false
+  /// Whether all that is stored in an earlier form is stored anew.
+  var migrates = false
 }

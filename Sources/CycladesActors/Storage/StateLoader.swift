@@ -59,6 +59,29 @@ final class StateLoader: ReferenceResolver {
     )
   }
 
+  /// Whether the value that was decoded is stored in an earlier form, so that reading it takes a migration, a
+  /// default or a dropped field.
+  func hasEarlierForm<Value>(of value: Value, _ codec: StateCodec<Value>) -> Bool {
+    func histogram(_ bytes: SmallBytes) -> [Int] {
+      bytes.withBytes { [UInt8](copying: $0) }.reduce(into: Array(repeating: 0, count: 256)) {
+        $0[Int($1)] += 1
+      }
+    }
+    do {
+      guard
+        try committed.contains(where: { !$0.stale.isEmpty })
+          || migratedBytes(of: value, codec) != nil
+      else { return false }
+      let old = try stored.collections.isEmpty ? stored.bytes : stored.inlining { _ in true }
+      if old.withBytes(codec.needsMigration) { return true }
+      // No rewrite would settle an encoding that has a nonce, or lists a set in its own order.
+      let new = try codec.bytes(of: value)
+      return try new.elementsEqual(codec.bytes(of: value)) && histogram(old) != histogram(new)
+    } catch {
+      return true
+    }
+  }
+
   /// `nil` if they are the stored ones. `all` adds the collections that the migration has made.
   private func migratedBytes<Value>(of value: Value, _ codec: StateCodec<Value>) throws -> (
     own: SmallBytes, all: [UInt8]

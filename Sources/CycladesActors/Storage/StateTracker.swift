@@ -49,7 +49,7 @@ struct StateTracker {
   /// stored, unless the method is known to only read it. A migration waits for a change, so that the
   /// previous release can still read the state. A random one cannot, because its values were seen.
   func storesUnchangedState(_ request: ChangeRequest) -> Bool {
-    request.deletes || origin == .chance
+    request.deletes || origin == .chance || origin == .code && request.migrates
       || origin == .code && !wasStored && (!request.isReadOnly || request.hasEffects)
   }
 
@@ -76,19 +76,21 @@ struct StateTracker {
       }
       // A migration may rewrite everything, and no method could spread that over several calls.
       var whole = request
-      if wasStored, committed.isStale || isRandom {
+      if wasStored, committed.isStale || isRandom || request.migrates {
         whole.changeBytesMax = request.stateBytesMax + min(request.collectionBytesMax, 1 << 40) * 2
       }
       do {
         if !codec.isLossless { try check(state, codec, bytes, collections) }
         if collections.isEmpty { return try replace(with: bytes, whole) }
-        if origin == .code, wasStored, !request.deletes,
+        if origin == .code, wasStored, !request.deletes, !request.migrates,
           isMigrationOnly(bytes, collections, codec.dropped)
         {
           return nil
         }
         // The method may have seen the random value of any entry.
-        if isRandom { return try advance(to: bytes, collections, codec.dropped, whole, .all) }
+        if isRandom || request.migrates {
+          return try advance(to: bytes, collections, codec.dropped, whole, .all)
+        }
         // A migration of other entries must not be the reason for a refusal.
         if committed.hasStaleEntries,
           let change = try? advance(to: bytes, collections, codec.dropped, request, .part)
@@ -96,7 +98,7 @@ struct StateTracker {
           return change
         }
         return try advance(to: bytes, collections, codec.dropped, whole, .none)
-      } catch  where wasStored && isSame && !request.deletes {
+      } catch  where wasStored && isSame && !request.deletes && !request.migrates {
         // What an earlier release has stored, unchecked or under other limits, can still be read.
         return nil
       } catch is DeltaWriter.TooLarge {

@@ -20,6 +20,8 @@ enum NodeMessage: Sendable {
   case memory(isFull: Bool)
   /// Whether the sender raises a `StorageBudget.Alarm`.
   case alarm(UInt8, isRaised: Bool)
+  /// Has the node count the outdated states of its replica again. It needs cluster version 9.
+  case recount(UInt64)
 
   /// The call to whose caller it goes, if it does.
   var answeredCall: CallID? {
@@ -53,6 +55,9 @@ enum NodeMessage: Sendable {
       output.append(UInt8(isFull ? 1 : 0))
     case .alarm(let alarm, let isRaised):
       output.append(contentsOf: [9, alarm, isRaised ? 1 : 0] as [UInt8])
+    case .recount(let id):
+      output.append(UInt8(10))
+      output.append(littleEndian: id)
     case .probe(let path, let turn):
       output.append(UInt8(3))
       output.append(littleEndian: turn)
@@ -83,6 +88,7 @@ enum NodeMessage: Sendable {
     case 7: self = .pending(try CallID(from: &input))
     case 8: self = .memory(isFull: try input.number(UInt8.self) != 0)
     case 9: self = try .alarm(input.number(), isRaised: input.number(UInt8.self) != 0)
+    case 10: self = .recount(try input.number())
     default: throw ReplicationError(.incompatibleVersion, "the kind \(kind) is unknown")
     }
   }

@@ -1,4 +1,5 @@
 public import CycladesMapReduce
+import CycladesReplication
 internal import CycladesTransport
 internal import FoundationEssentials
 public import Logging
@@ -73,7 +74,7 @@ extension MapReduce {
       // The name appears in `Emitter.path`, by which a job can tell its inputs apart.
       let name = String(decoding: place.prefix.utf8.prefix(200), as: UTF8.self)
         .replacing("/", with: "_")
-      let folder = staging.url.appending(path: "\(index)-\(name)")
+      let folder = URL(filePath: "\(staging.path)/\(index)-\(name)")
       try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: false)
       inputs += try await StoreSnapshot(
         of: place, for: format, isTable: jobs.readsTables(configuration.job), in: folder,
@@ -106,7 +107,7 @@ extension MapReduce {
       do {
         var configuration = configuration
         // The driver still needs a folder for the manifest and markers.
-        configuration.output = staging.url.appending(path: "output").path
+        configuration.output = staging.path + "/output"
         configuration.format = .textPairs
         configuration.partitions = output.writing.shards.count
         configuration.store = try output.description

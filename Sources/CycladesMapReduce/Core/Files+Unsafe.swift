@@ -44,8 +44,6 @@ extension Files {
     var identity: FileIdentity
   }
 
-  static var temporaryFolder: String { environmentVariable("TMPDIR") ?? "/tmp" }
-
   /// Returns the status of a path, following links, or nil with `errno` set.
   static func status(_ path: String) -> Status? {
     var info = stat()

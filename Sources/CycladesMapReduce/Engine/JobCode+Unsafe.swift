@@ -21,6 +21,8 @@
   var next: (@Sendable ([String], [String]) throws -> [String])?
   /// Returns the columns that the job reads, given its arguments. Nil unless it reads tables.
   var tables: (@Sendable ([String]) throws -> [TableRequest])?
+  /// By table, for a typed job.
+  var rowFiles: [(any RowFileFormat)?] = []
   /// Makes `JobSetup.broadcast` from the input, given the memory budget.
   var broadcast: (@Sendable (JobSetup, [InputFile], Int) throws -> [UInt8])?
   /// Returns the folders that the job need not read, given its arguments.

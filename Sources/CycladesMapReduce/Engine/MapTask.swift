@@ -38,7 +38,7 @@ final class MapTask {
     mapper = try task.makeMapper(
       MapContext(
         format: code.format, memory: memory, work: work, access: access,
-        reportsCrashes: reportsCrashes))
+        reportsCrashes: reportsCrashes, rowFiles: code.rowFiles))
     mapper.begin(split)
   }
 

@@ -16,6 +16,7 @@ struct MapContext {
   var windowBytes = 512 << 10
   /// Whether to track the current record for a `CrashReport`.
   var reportsCrashes = false
+  var rowFiles: [(any RowFileFormat)?] = []
 
   func reader(of split: InputSplit) -> SplitReader {
     SplitReader(

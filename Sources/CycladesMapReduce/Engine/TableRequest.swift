@@ -23,6 +23,10 @@ struct TableRequest: Codable, Hashable, Sendable {
   var positions: [Int]?
   /// Whether the table is the binary rows of a typed job's previous round.
   var isBinary = false
+  /// Set if the table has a `RowFileFormat`: what that tells the tasks, once it is resolved.
+  var rowFilePlan: [UInt8]?
+
+  var hasColumns: Bool { !isBinary && rowFilePlan == nil }
 
   // Set by `resolved`.
   /// What each entry of the original `columns` stands for.

@@ -31,11 +31,18 @@ struct InputPlan: Sendable {
     (1..<partitions).map { Self.key(ofSplit: ($0 * splits.count + partitions - 1) / partitions) }
   }
 
-  /// Plans files that were found by `InputFiles`. Files of up to `wholeBytes` are not cut.
-  init(_ files: [InputFile], format: RecordFormat, splitBytes: Int, wholeBytes: Int = -1) {
+  /// Plans files that were found by `InputFiles`. Files of up to `wholeBytes` are not cut, nor are those of
+  /// `wholeSources`.
+  init(
+    _ files: [InputFile], format: RecordFormat, splitBytes: Int, wholeBytes: Int = -1,
+    wholeSources: [Range<Int>] = []
+  ) {
     self.splitBytes = splitBytes
     self.format = format
-    for file in files { add(file, mayCut: file.byteCount > wholeBytes) }
+    for file in files {
+      let isWhole = wholeSources.contains { $0.contains(file.source) }
+      add(file, mayCut: file.byteCount > wholeBytes && !isWhole)
+    }
     closeSplit()
   }
 

@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CycladesTransport
 internal import FoundationEssentials
 package import Logging
@@ -49,7 +50,7 @@ package struct JobInvocation: Sendable {
         throw MapReduceError(
           .usage, "--compress does not apply to --output -; pipe it through gzip or zstd")
       }
-      (job.output, job.syncs) = (staging.url.appending(path: "output").path, false)
+      (job.output, job.syncs) = (staging.path + "/output", false)
     }
     let summary = try await jobs.withStore(job, jobs, logger, cancellation) { job in
       // On a thread of its own: a ledger replies on the cooperative pool, which may have only one.

@@ -105,8 +105,8 @@ struct PlannedJob {
     plan = InputPlan(
       files, format: code.format,
       splitBytes: configuration.splitBytes / (isDefaultSplit ? density : 1),
-      wholeBytes: tables.isEmpty
-        ? -1 : configuration.readsBinaryRows ? .max : configuration.wholeTableBytes)
+      wholeBytes: tables.isEmpty ? -1 : configuration.wholeTableBytes,
+      wholeSources: tables.filter { !$0.hasColumns }.map(\.sources))
     setup.broadcast = try code.broadcast?(setup, files, configuration.memoryBytes) ?? []
     let isTable = configuration.tableOutput != nil || configuration.writesBinaryRows
     let byInput = isTable && plan.byteCount <= 32 << 20 ? 1 : plan.partitions(density: density)
@@ -330,6 +330,10 @@ extension JobConfiguration {
   fileprivate func tables(of code: JobCode) throws -> [TableRequest] {
     var tables = try code.tables?(arguments) ?? []
     if readsBinaryRows { tables[0].isBinary = true }
+    for (index, format) in zip(tables.indices, code.rowFiles)
+    where format != nil && !tables[index].isBinary {
+      tables[index].rowFilePlan = []
+    }
     guard code.readsSecondTable == (secondTableStart != nil) else {
       throw MapReduceError(
         .usage,

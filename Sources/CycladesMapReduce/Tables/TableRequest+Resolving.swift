@@ -29,7 +29,10 @@ extension TableRequest {
   {
     var (blank, input) = (self, input)
     input.files.removeAll { !sources.contains($0.source) }
-    if isBinary {
+    if rowFilePlan != nil, let format = input.code.rowFiles[sources.lowerBound == 0 ? 0 : 1] {
+      blank.rowFilePlan = try format.plan(input.files.map(\.path))
+    }
+    if !hasColumns {
       blank.options.timeZone = input.configuration.table.timeZone
       return blank
     }

@@ -28,16 +28,16 @@
   private let dropsFractions: Bool
 
   init(_ tables: [TableRequest]) {
-    profiles = tables.filter { !$0.isBinary }.map(\.profile)
+    profiles = tables.filter(\.hasColumns).map(\.profile)
     dropsFractions = profiles.contains { $0.columns.values.contains(where: \.hasIntegersAsFloats) }
   }
 
   /// Returns whether this changes how keys are marked.
-  @usableFromInline func begin(_ reader: RowReader?) -> Bool {
-    guard cells !== reader?.cells else { return false }
+  @usableFromInline func begin(_ reader: RowReader?, table other: Int = 0) -> Bool {
+    guard cells !== reader?.cells || reader == nil && table != other else { return false }
     let before = (cells == nil, table)
     cells = reader?.cells
-    table = cells?.row.table ?? 0
+    table = cells?.row.table ?? other
     return before != (cells == nil, table)
   }
 

@@ -50,9 +50,13 @@ extension JobRegistry {
       let results = try RowResults<Job.Output>(Job.name, decimalPlaces: Job.decimalPlaces, setup)
       return results.code { work in
         let (rows, sink) = try (TypedRows<Job.Row>(), RowSink(results, work))
-        return TypedMap(flush: { try sink.flush(isLast: $0) }) { reader in
+        var map = TypedMap(flush: { try sink.flush(isLast: $0) }) { reader in
           rows.forEach(in: reader) { row in try sink.map { try task.state.job.map(row, emit: $0) } }
         }
+        map.rowHandlers = [
+          RowHandler<Job.Row> { row in try sink.map { try task.state.job.map(row, emit: $0) } }
+        ]
+        return map
       }
     }
     add(code.keepingOrder())

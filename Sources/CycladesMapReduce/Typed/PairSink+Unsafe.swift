@@ -189,8 +189,8 @@ final class PairSink<Key: Codable & SendableMetatype, Value: Codable & SendableM
   }
 
   /// Called before each batch, or with nil before pairs that come from no row of a table.
-  @inlinable func begin(_ reader: RowReader?) {
-    guard let joinKeys, joinKeys.begin(reader) else { return }
+  @inlinable func begin(_ reader: RowReader?, table: Int = 0) {
+    guard let joinKeys, joinKeys.begin(reader, table: table) else { return }
     // A missing key has another number in each table.
     settle()
     cache.removeAll()

@@ -57,6 +57,8 @@
   let flush: (_ isLast: Bool) throws -> Void
   let first: Table
   @usableFromInline var second: Table?
+  /// A `RowHandler` for each table.
+  @usableFromInline var rowHandlers: [Any] = []
   /// Maps a row of the previous round.
   @usableFromInline var packedRow: (ValueTree, RawSpan) throws -> Void = { _, _ in }
 
@@ -74,8 +76,8 @@ extension JobCode {
       let zone = try JobZone(setup.tables.first?.options.timeZone)
       let typed = try zone.enter { try makeTask(TypedSetup(job: setup)) }
       return TaskCode(columns: typed.columns) { context in
-        TypedMapper(
-          context, setup.tables, keys: job.keys, try typed.makeMap(context.work), zone: zone)
+        try TypedMapper(
+          context, setup.tables, keys: job.keys, typed.makeMap(context.work), zone: zone)
       } merge: { groups, limit, output in
         try zone.enter { try output.memory.counting { try typed.reduce(groups, limit, &output) } }
       }

@@ -1,22 +1,31 @@
-/// The map side of a typed job: its tables, or the binary rows of its previous round.
+/// The map side of a typed job: its tables, the binary rows of its previous round, or files in a `RowFileFormat`.
 @safe final class TypedMapper: SplitMapper {
-  private let requests: [TableRequest]
   private let tables: TableMapper
-  private let records: RecordMapper
+  /// Each with the input paths that it reads.
+  private var others: [(sources: Range<Int>, mapper: any SplitMapper)] = []
+  /// Those that have yet to finish the split, in the order of their tables.
+  private var pending: ArraySlice<any SplitMapper> = []
   private let zone: JobZone
-  private var hasRecords = false
 
   init(
     _ context: MapContext, _ requests: [TableRequest], keys: [RowKeys?], _ map: TypedMap,
     zone: JobZone
-  ) {
-    self.requests = requests
+  ) throws {
     self.zone = zone
     tables = TableMapper(context, requests, TypedBatches(map, keys, context.work.memory))
+    if requests[0].isBinary { others = [(requests[0].sources, Self.binaryRows(context, map))] }
+    for (table, request) in requests.enumerated() {
+      guard let plan = request.rowFilePlan, let format = context.rowFiles[table] else { continue }
+      others.append(
+        (request.sources, try format.makeMapper(context, plan: plan, map, table: table)))
+    }
+  }
+
+  private static func binaryRows(_ context: MapContext, _ map: TypedMap) -> RecordMapper {
     var binary = context
     binary.format = .lengthPrefixed
     let tree = ValueTree()
-    records = unsafe RecordMapper(binary) { window, work in
+    return unsafe RecordMapper(binary) { window, work in
       var count = 0
       try work.memory.counting {
         try unsafe RawSpan(_unsafeBytes: window).forEachRecord({ prefixedRecord($0, $1) }) { row in
@@ -33,18 +42,20 @@
   }
 
   func begin(_ split: InputSplit) {
-    func isBinary(_ segment: InputSegment) -> Bool {
-      requests[0].isBinary && requests[0].sources.contains(segment.source)
+    var rest = split.segments
+    for (sources, mapper) in others {
+      mapper.begin(InputSplit(segments: rest.filter { sources.contains($0.source) }))
+      rest.removeAll { sources.contains($0.source) }
     }
-    hasRecords = split.segments.contains(where: isBinary)
-    if hasRecords { records.begin(InputSplit(segments: split.segments.filter(isBinary))) }
-    tables.begin(InputSplit(segments: split.segments.filter { !isBinary($0) }))
+    tables.begin(InputSplit(segments: rest))
+    pending = others.map(\.mapper)[...]
+    pending.insert(tables, at: others.first?.sources.lowerBound == 0 ? others.count : 0)
   }
 
   func step() throws -> Bool {
     try zone.enter {
-      if hasRecords { hasRecords = try records.step() }
-      return try hasRecords || tables.step()
+      while let mapper = pending.first, try !mapper.step() { pending.removeFirst() }
+      return !pending.isEmpty
     }
   }
 

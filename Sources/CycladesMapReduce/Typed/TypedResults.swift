@@ -109,12 +109,17 @@ extension MapReduce {
   }
 }
 
-/// What a ``MapJob`` or a ``JoinJob`` gave for rows in memory.
+/// What a ``MapJob`` or a ``JoinJob`` gave for rows in memory, or for actors.
 public struct JobRows<Output> {
   /// The results.
   public let rows: [Output]
   /// The job's counters, by name.
   public let counters: [String: Int]
+
+  package init(rows: [Output], counters: [String: Int]) {
+    self.rows = rows
+    self.counters = counters
+  }
 
   fileprivate init(
     _ job: TypedDescription, timeZone: String, _ run: (_ emit: (Output) -> Void) throws -> Void
@@ -150,12 +155,17 @@ private final class SinglePass<Value>: Sequence {
   }
 }
 
-/// What a typed job gave for rows in memory.
+/// What a typed job gave for rows in memory, or for actors.
 public struct JobResults<Job: TypedJob> {
   /// The keys and their results, in the order of the output.
   public let rows: [(key: Job.Key, value: Job.Output)]
   /// The job's counters, by name.
   public let counters: [String: Int]
+
+  package init(rows: [(key: Job.Key, value: Job.Output)], counters: [String: Int]) {
+    self.rows = rows
+    self.counters = counters
+  }
 }
 
 extension JobResults where Job.Key: Equatable {

@@ -26,11 +26,12 @@ extension JobRegistry {
             }
           }
           map.second = try task.secondTable(into: sink)
-          map.packedRow = { tree, bytes in
-            let row = try tree.unpack(Job.Row.self, from: bytes)
+          let mapRow = { (row: Job.Row) in
             sink.begin(nil)
             try sink.map { try task.state.job.map(row, emit: $0) }
           }
+          map.packedRow = { try mapRow($0.unpack(Job.Row.self, from: $1)) }
+          map.rowHandlers = [RowHandler(mapRow), task.secondRows(into: sink)]
           return map
         }
       })
@@ -78,6 +79,14 @@ extension TypedDescription {
     return { [self] reader in
       sink.begin(reader)
       rows.forEach(in: reader) { row in try sink.map { try state.job.map(second: row, emit: $0) } }
+    }
+  }
+
+  @inlinable func secondRows(into sink: PairSink<Job.Key, Job.Value>) -> RowHandler<Job.SecondRow> {
+    RowHandler { [self] row in
+      guard Job.SecondRow.self != NoRow.self else { return }
+      sink.begin(nil, table: 1)
+      try sink.map { try state.job.map(second: row, emit: $0) }
     }
   }
 

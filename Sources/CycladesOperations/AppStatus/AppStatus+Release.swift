@@ -9,6 +9,10 @@ extension AppStatus {
     public package(set) var unreadableCount = 0
     /// Up to ten of them.
     public package(set) var unreadable: [UnreadableActor] = []
+    /// By type name, the states that were stored in an earlier form when they were last counted; `nil` for none.
+    ///
+    /// A migration's code may go once its type is not listed, no shard is unchecked, and the app version has risen.
+    public package(set) var outdatedByType: [String: Int]?
 
     package init() {}
   }
@@ -41,6 +45,13 @@ extension AppStatus.ReleaseCheck {
     unknownTypes = Set(parts.flatMap(\.unknownTypes)).sorted()
     unreadableCount = parts.reduce(0) { $0 + $1.unreadableCount }
     unreadable = Array(parts.flatMap(\.unreadable).prefix(AppStatus.Actors.rowsMax))
+    outdatedByType = Self.outdated(in: parts, +)
+  }
+
+  private static func outdated(in parts: [Self], _ combine: (Int, Int) -> Int) -> [String: Int]? {
+    let counts = Dictionary(
+      parts.flatMap { $0.outdatedByType ?? [:] }.map { ($0, $1) }, uniquingKeysWith: combine)
+    return counts.isEmpty ? nil : counts
   }
 
   /// The worst of what the replicas of one shard have found. They may run different releases.
@@ -50,6 +61,7 @@ extension AppStatus.ReleaseCheck {
     }
     worst.unknownTypes = Set(replicas.flatMap(\.unknownTypes)).sorted()
     worst.uncheckedShards = replicas.contains { $0.uncheckedShards > 0 } ? 1 : 0
+    worst.outdatedByType = outdated(in: replicas, max)
     return worst
   }
 

@@ -19,6 +19,8 @@ package enum ActorRecord: Codable, Sendable {
     package var arguments: [SmallBytes]
     /// The name of the timer that sends it.
     package var timer: String?
+    /// From format 2 on, for a message that waits.
+    package var lastFailure: Failure?
 
     package init(type: String, key: String, method: String, arguments: [SmallBytes], timer: String?)
     {
@@ -30,6 +32,17 @@ package enum ActorRecord: Codable, Sendable {
     }
   }
 
+  /// The cause of a failed run, and its log time.
+  package struct Failure: Codable, Sendable {
+    package let time: UInt64
+    package let reason: String
+
+    package init(time: UInt64, reason: String) {
+      self.time = time
+      self.reason = reason
+    }
+  }
+
   /// A message in its recipient's mailbox, with its failed runs.
   case waiting(message: Message, failures: UInt64?, crashes: UInt64?)
   case timer(message: Message, deadline: UInt64)
@@ -38,10 +51,12 @@ package enum ActorRecord: Codable, Sendable {
   /// A message in this shard's outbox. It is a duplicate if its target has it as `delivered`.
   case outgoing(message: Message, target: Int, index: UInt64)
   case delivered(source: Int, through: UInt64)
-  /// From format 2 on, the first item of a shard with indexes: which it has, and which are complete.
+  /// From format 2 on, before the states of a shard with indexes: which it has, and which are complete.
   case indexCatalog(SmallBytes)
   /// What the indexes have of the actor whose state is the next item.
   case indexEntries(SmallBytes)
+  /// From format 2 on, if the shard's leader knew them: the types that have states in an earlier form.
+  case outdatedTypes([String])
 
   enum Item: UInt8 { case state, record }
 }
@@ -66,6 +81,8 @@ package struct ActorRecordWriter {
   private var part = Reply()
   /// False while nodes of release 0.5.0 may have to read the backup.
   package internal(set) var takesIndexes = true
+  /// If set, the backup has only the states of these types and the messages to them.
+  package internal(set) var types: [String]?
 
   static func write(to sink: ([UInt8]) throws -> Void, _ body: (inout Self) throws -> Void) throws {
     try withoutActuallyEscaping(sink) { sink in

@@ -33,6 +33,8 @@ package struct AppBackup: Sendable {
     package var id: UInt64
     package var cut: Cut
     package var shards: [BackupDirectory.Summary]
+    /// Set for a snapshot, which has only the states of these types of actors and the messages to them.
+    package var types: [String]?
 
     package var byteCount: Int { shards.reduce(0) { $0 + $1.byteCount } }
 
@@ -125,7 +127,9 @@ package struct AppBackup: Sendable {
   }
 
   /// Throws unless it is of this kind of app, and of a version that this release has.
-  package func check(isOfActors: Bool, appVersion: Int) throws(ReplicationError) {
+  package func check(isOfActors: Bool, appVersion: Int, mayBeSnapshot: Bool = false)
+    throws(ReplicationError)
+  {
     let cut = manifest.cut
     guard isOfActors == (cut.stateType == nil) else {
       let (content, owner) =
@@ -134,6 +138,11 @@ package struct AppBackup: Sendable {
       throw ReplicationError(
         .foreignFolder,
         "\(name) is a backup of \(content) of cluster \"\(cut.cluster)\". Restore it with \(owner)")
+    }
+    if let types = manifest.types, !mayBeSnapshot {
+      throw ReplicationError(
+        .foreignFolder,
+        "\(name) is a snapshot of the types \(types), which can only be read. Use a backup")
     }
     guard cut.appVersion <= appVersion else {
       throw ReplicationError(

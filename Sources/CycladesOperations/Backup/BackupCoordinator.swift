@@ -9,6 +9,8 @@ package struct BackupCoordinator: Sendable {
   let leaders: ShardLeaders
   /// A client has a node make the cut, so that its distance does not prolong the hold.
   private var link: ClientLink?
+  /// See `AppBackup.Manifest.types`.
+  package var types: [String]?
 
   private static let cutsMax = 20
   private static let copiesMax = 10
@@ -103,7 +105,7 @@ package struct BackupCoordinator: Sendable {
     progress(0, 0)
     for number in 0..<Self.cutsMax {
       let lease = min(Self.leaseMin << (number / 3), BackupQuery.leaseMax)
-      let attempt = CutAttempt(backup: runtime.randomID(), lease: lease)
+      let attempt = CutAttempt(backup: runtime.randomID(), lease: lease, types: types)
       if let captures = try await cut(attempt) {
         return try await copy(captures, of: attempt.backup, to: directory, progress)
       }
@@ -154,7 +156,9 @@ package struct BackupCoordinator: Sendable {
     }
     await discard(backup)
     let cut = captures.reduce(into: captures[0].cut) { $0.merge($1.cut) }
-    return try result.get().map { AppBackup.Manifest(id: backup, cut: cut, shards: $0) }
+    return try result.get().map {
+      AppBackup.Manifest(id: backup, cut: cut, shards: $0, types: types)
+    }
   }
 
   /// One shard at a time, so that the backup takes at most one core of the cluster.

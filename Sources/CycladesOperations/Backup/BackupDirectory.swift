@@ -135,20 +135,19 @@ package struct BackupDirectory: Sendable {
     }
   }
 
-  /// Reads the parts of one shard, and verifies each part and finally the whole file.
+  /// Reads the parts of one shard from its file.
   package final class Reader {
-    let name: String
     private let descriptor: Int32
-    private let expected: Summary
-    private var checksums = Reply()
-    private var offset = 0
+    private var cursor: PartCursor
+
+    var name: String { cursor.name }
 
     /// Throws if the file is missing or has another size.
     package init(shard: Int, in directory: BackupDirectory, expecting expected: Summary)
       throws(ReplicationError)
     {
-      self.expected = expected
-      name = "\(directory.name)/\(fileName(shard))"
+      let name = "\(directory.name)/\(fileName(shard))"
+      cursor = PartCursor(name: name, expecting: expected)
       do {
         let path = "\(directory.path)/\(fileName(shard))"
         descriptor = try Files.ifPresent(Files.open(path, O_RDONLY)) ?? -1
@@ -157,7 +156,8 @@ package struct BackupDirectory: Sendable {
         throw ReplicationError(.ioFailed, "cannot read \(name). Check its permissions")
       }
       guard descriptor >= 0, lseek(descriptor, 0, SEEK_END) == expected.byteCount else {
-        throw damage("is missing or has the wrong size (expected \(expected.byteCount) bytes)")
+        throw cursor.damage(
+          "is missing or has the wrong size (expected \(expected.byteCount) bytes)")
       }
     }
 
@@ -165,29 +165,49 @@ package struct BackupDirectory: Sendable {
 
     /// `nil` after the last part.
     package func next() throws(ReplicationError) -> [UInt8]? {
+      try cursor.next { [descriptor, name] count, offset throws(ReplicationError) in
+        try Files.read(descriptor, name, at: offset, count: count)
+      }.get()
+    }
+  }
+
+  /// Takes the file of one shard apart, and verifies each part and finally the whole file.
+  package struct PartCursor {
+    fileprivate let name: String
+    private let expected: Summary
+    private var checksums = Reply()
+    private var offset = 0
+
+    package init(name: String, expecting expected: Summary) {
+      self.name = name
+      self.expected = expected
+    }
+
+    /// Gives `nil` after the last part. If `read` throws, nothing has changed.
+    package mutating func next<Failure>(
+      _ read: (_ count: Int, _ offset: Int) throws(Failure) -> [UInt8]
+    )
+      throws(Failure) -> Result<[UInt8]?, ReplicationError>
+    {
       if offset == expected.byteCount {
-        if Summary(byteCount: offset, checksums: checksums) == expected { return nil }
-        throw damage("is corrupt: its contents do not match the manifest")
+        if Summary(byteCount: offset, checksums: checksums) == expected { return .success(nil) }
+        return .failure(damage("is corrupt: its contents do not match the manifest"))
       }
-      let head = try read(headBytes, at: offset)
+      let head = try read(headBytes, offset)
       var input = ByteReader(head.rawSpan)
       guard let size = input.read(UInt32.self), let checksum = input.read(UInt64.self),
         size <= expected.byteCount - offset - headBytes
-      else { throw damage("is corrupt at byte \(offset)") }
-      let part = try read(Int(size), at: offset + headBytes)
+      else { return .failure(damage("is corrupt at byte \(offset)")) }
+      let part = size == 0 ? [] : try read(Int(size), offset + headBytes)
       guard digest(part) == checksum else {
-        throw damage("is corrupt between bytes \(offset) and \(offset + Int(size))")
+        return .failure(damage("is corrupt between bytes \(offset) and \(offset + Int(size))"))
       }
       checksums.append(littleEndian: checksum)
       offset += headBytes + part.count
-      return part
+      return .success(part)
     }
 
-    private func read(_ count: Int, at offset: Int) throws(ReplicationError) -> [UInt8] {
-      count == 0 ? [] : try Files.read(descriptor, name, at: offset, count: count)
-    }
-
-    private func damage(_ problem: String) -> ReplicationError {
+    fileprivate func damage(_ problem: String) -> ReplicationError {
       ReplicationError(.damagedLog, "\(name) \(problem). Use another copy of the backup")
     }
   }

@@ -9,6 +9,8 @@ enum BackupQuery: Codable {
   case capture(backup: UInt64, lease: Int)
   /// The same for an archive, from cluster version 8 on. The `Capture` has a position.
   case captureForArchive(backup: UInt64, lease: Int, content: Content)
+  /// The same for some types of actors, from cluster version 9 on.
+  case captureTypes(backup: UInt64, lease: Int, types: [String])
   /// Gives the next `ArchivedCommands`, unless they are gone.
   case commands(after: ArchivePosition)
   /// Ends the hold. The capture is gone if the state has changed since.

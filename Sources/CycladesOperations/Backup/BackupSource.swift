@@ -11,6 +11,7 @@ package final class BackupSource {
     let backup: UInt64
     let id: UInt64
     let content: BackupQuery.Content?
+    var types: [String]?
     /// The group that it holds.
     let group: UInt32
     var heldUntil: Instant
@@ -42,6 +43,8 @@ package final class BackupSource {
 
   /// Owns this source, through its machines.
   package unowned var host: ReplicaHost?
+  /// See `ActorRecord.outdatedTypes`.
+  package var outdatedTypes: (_ shard: UInt32) -> [String]? = { _ in nil }
   private let shardCount: Int
   /// By shard, oldest first.
   private var sessions: [UInt32: [Session]] = [:]
@@ -75,9 +78,12 @@ package final class BackupSource {
       session?.usedAt = host.reactor.now
       return session
     }
-    func begin(_ backup: UInt64, _ content: BackupQuery.Content?, lease: Int) throws -> Answer {
+    func begin(
+      _ backup: UInt64, _ content: BackupQuery.Content?, lease: Int, types: [String]? = nil
+    ) throws -> Answer {
       let session = open(backup, content, in: shard, of: group, lease: lease, host)
       if session.captured == nil {
+        session.types = types
         if session.heldUntil > host.reactor.now, host.hasEntriesInFlight(in: group) {
           return (.pending, [])
         }
@@ -90,6 +96,8 @@ package final class BackupSource {
     case .capture(let backup, let lease): return try begin(backup, nil, lease: lease)
     case .captureForArchive(let backup, let lease, let content):
       return try begin(backup, content, lease: lease)
+    case .captureTypes(let backup, let lease, let types):
+      return try begin(backup, nil, lease: lease, types: types)
     case .commands(let position):
       guard let source = machine.state as? any ArchiveSource,
         source.archivePosition?.history == position.history,
@@ -175,9 +183,13 @@ package final class BackupSource {
       return
     }
     let takesIndexes = host.allRunCurrentRelease
-    session.encoder = { [effects = machine.effects.stored, shardCount] sink in
+    let outdated = takesIndexes ? outdatedTypes(context.group) : nil
+    session.encoder = {
+      [effects = machine.effects.stored, shardCount, types = session.types] sink in
       try ActorRecordWriter.write(to: sink) {
-        $0.takesIndexes = takesIndexes
+        $0.takesIndexes = takesIndexes && types == nil
+        $0.types = types
+        if let outdated { try $0.add(.outdatedTypes(outdated)) }
         try actors.write(to: &$0, effects: effects, shardCount: shardCount)
       }
     }

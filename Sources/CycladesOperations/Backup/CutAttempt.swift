@@ -12,6 +12,8 @@ struct CutAttempt: Codable {
   let lease: Int
   /// `nil` for a backup.
   var content: BackupQuery.Content?
+  /// See `AppBackup.Manifest.types`.
+  var types: [String]?
 
   /// `nil` if a shard has changed, or has another leader.
   func run(_ leaders: ShardLeaders) async throws -> [BackupQuery
@@ -28,6 +30,7 @@ struct CutAttempt: Codable {
   private func capture(_ leaders: ShardLeaders, lease: Int) async throws -> [BackupQuery.Capture]? {
     let query: BackupQuery =
       content.map { .captureForArchive(backup: backup, lease: lease, content: $0) }
+      ?? types.map { .captureTypes(backup: backup, lease: lease, types: $0) }
       ?? .capture(backup: backup, lease: lease)
     return try await leaders.askAll { _ in query }?
       .map { try StateCodec.codable().decode($0) }

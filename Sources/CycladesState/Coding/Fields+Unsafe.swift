@@ -29,6 +29,15 @@ extension Reply {
 }
 
 extension ByteReader {
+  /// The bytes of a field.
+  @_lifetime(self: copy self) @_lifetime(copy self) @inline(__always)
+  @inlinable package mutating func fieldSpan() throws -> RawSpan {
+    guard let size = read(UInt32.self), let bytes = readSpan(byteCount: Int(size)) else {
+      throw ReplicationError(.incompatibleVersion, "a record is truncated")
+    }
+    return bytes
+  }
+
   @usableFromInline static var truncated: StateCodingError {
     StateCodingError("it is truncated", isMalformed: true)
   }

@@ -12,6 +12,7 @@ extension StateCodec {
     from _: Old.Type, _ migrate: @escaping @Sendable (Old) throws -> Value
   ) -> StateCodec {
     var codec = self
+    codec.readCurrent = readCurrent ?? read
     codec.read = { [read, old = StateCodec<Old>.codable()] bytes, mode in
       do { return try read(bytes, mode) } catch {
         guard let value = try? old.read(bytes, mode) else { throw error }
@@ -59,6 +60,13 @@ extension StateCodec {
     codec.write = writer.write
     codec.isLossless = false
     return codec
+  }
+
+  /// Whether the codec has migrations, and could not read the bytes without them.
+  package func needsMigration(_ bytes: RawSpan) -> Bool {
+    guard let readCurrent else { return false }
+    do { _ = try readCurrent(bytes, .strict) } catch { return true }
+    return false
   }
 
   private func encodesAlike(_ a: Value, _ b: Value) throws -> Bool {

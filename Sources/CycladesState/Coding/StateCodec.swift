@@ -16,6 +16,8 @@ public struct StateCodec<Value>: Sendable {
   /// Set for a `FastCodable` type. It returns `nil` for bytes that only `read` understands.
   @usableFromInline var fastRead: (@Sendable (RawSpan) -> Value?)?
   var read: @Sendable (RawSpan, TreeDecoder.Mode) throws -> Value
+  /// What `read` was before the first migration was added.
+  var readCurrent: (@Sendable (RawSpan, TreeDecoder.Mode) throws -> Value)?
   package var dropped: Set<String>?
   /// Whether every value is known to survive encoding and decoding.
   package internal(set) var isLossless = false

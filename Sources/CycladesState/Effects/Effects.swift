@@ -137,6 +137,10 @@ package final class Effects {
     timers.entries.lazy.map { (name: $0.key.text, timer: $0.value.value) }
   }
 
+  package func timer(named name: String) -> (command: [UInt8], deadline: UInt64)? {
+    timers.entries[ExactString(name)].map { ($0.value.command, $0.deadline) }
+  }
+
   func cancelTimer(_ name: String) { timers.set(nil, for: ExactString(name)) }
 
   package var nextDeadline: UInt64? { blockage == nil ? timers.nextDeadline : nil }

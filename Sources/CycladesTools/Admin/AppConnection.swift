@@ -1,4 +1,5 @@
 import ArgumentParser
+import CycladesActors
 import CycladesReplication
 import CycladesTransport
 import Logging
@@ -20,6 +21,26 @@ struct AppConnection: ParsableArguments {
   ///
   /// - Parameter timeout: For connecting, and for each request.
   func open(_ connect: String, timeout: Duration = .seconds(10)) async throws -> ClientLink? {
+    try await open(connect) { app, addresses, tls, logger throws(ReplicationError) in
+      try await ClientLink(
+        cluster: app, addresses: addresses, tls: tls, timeout: timeout, logger: logger)
+    }
+  }
+
+  /// Like `open`, as a client of the app's actors.
+  func openActors(_ connect: String) async throws -> ActorCluster? {
+    var options = ActorOptions()
+    options.callTimeout = .seconds(10)
+    return try await open(connect) { app, addresses, tls, logger throws(ReplicationError) in
+      try await ActorCluster.connect(
+        cluster: app, to: addresses, actors: [], options: options, tls: tls, logger: logger)
+    }
+  }
+
+  private func open<Link>(
+    _ connect: String,
+    _ make: (String, [String], TLS?, Logger) async throws(ReplicationError) -> Link
+  ) async throws -> Link? {
     guard let app else { return nil }
     guard (1...255).contains(app.utf8.count) else {
       throw ValidationError("--app: a cluster name has 1 to 255 bytes")
@@ -28,9 +49,8 @@ struct AppConnection: ParsableArguments {
     for address in addresses { try ReplicationError.check(address: address, field: "--connect") }
     let tls = try environmentCertificates()
     do {
-      return try await ClientLink(
-        cluster: app, addresses: addresses, tls: tls, timeout: timeout,
-        logger: Logger(label: "cyclades") { _ in SwiftLogNoOpLogHandler() })
+      return try await make(
+        app, addresses, tls, Logger(label: "cyclades") { _ in SwiftLogNoOpLogHandler() })
     } catch let error where error.code == .badConfiguration {
       throw CommandFailure(error.message)
     } catch {

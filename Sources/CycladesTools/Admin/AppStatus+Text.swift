@@ -38,7 +38,7 @@ extension AppStatus {
       "NODE", "STATE", "READY", "PEER", "ZONE", "VERSION", "LEADS", "LAG", "STORED", "LIMIT", "LOG",
       "UPTIME",
     ]
-    return table(headings, numeric: Set(5...11), nodes) { node in
+    return TextTable.lines(headings, numeric: Set(5...11), nodes) { node in
       let own = node.figures
       let cells: [String?] = [
         "\(node.id)", node.state, own.map { $0.isReady ? "yes" : "no" }, node.address,
@@ -56,7 +56,8 @@ extension AppStatus {
     let groups = Dictionary(grouping: shards) { $0.group ?? $0.id }.sorted { $0.key < $1.key }
     let isShared = groups.count < shards.count
     let headings = [isShared ? "GROUP" : "SHARD", "LEADER", "MEMBERS", "COMMIT", "LAG"]
-    return table(headings + (isShared ? ["SHARDS"] : []), numeric: [0, 3, 4], groups) { id, own in
+    return TextTable.lines(headings + (isShared ? ["SHARDS"] : []), numeric: [0, 3, 4], groups) {
+      id, own in
       let cells = [
         "\(id)", own[0].leader?.description ?? "none",
         memberList(own[0].members, learners: own[0].learners),
@@ -80,10 +81,15 @@ extension AppStatus.Actors {
         + "\($0.indexBytes.megabytes) of indexes; disk: \($0.diskBytes.megabytes) in "
         + "\($0.runCount.grouped) runs, \($0.coldReads.grouped) cold reads, \($0.merges.grouped) merges"
     }
-    let types = table(["TYPE", "ACTORS"], numeric: [1], countByType.sorted { $0.key < $1.key }) {
-      [$0.key, $0.value.grouped]
+    let isCounted = releaseCheck?.uncheckedShards == 0
+    let counts = countByType.sorted { $0.key < $1.key }
+    let types = TextTable.lines(["TYPE", "ACTORS", "OUTDATED"], numeric: [1, 2], counts) {
+      let outdated = releaseCheck?.outdatedByType?[$0.key] ?? 0
+      return [$0.key, $0.value.grouped, isCounted ? outdated.grouped : "-"]
     }
-    let setAside = table(["SET ASIDE", "ACTOR", "METHOD", "REASON"], numeric: [], setAside) {
+    let setAside = TextTable.lines(
+      ["SET ASIDE", "ACTOR", "METHOD", "REASON"], numeric: [], setAside
+    ) {
       [$0.id, name($0.type, $0.key), $0.method, $0.reason]
     }
     return [
@@ -94,7 +100,7 @@ extension AppStatus.Actors {
   }
 
   private func lines(_ order: String, _ mailboxes: [AppStatus.Mailbox]) -> [String] {
-    table(["\(order) MAILBOXES", "DEPTH", "AGE", "METHOD"], numeric: [1, 2], mailboxes) {
+    TextTable.lines(["\(order) MAILBOXES", "DEPTH", "AGE", "METHOD"], numeric: [1, 2], mailboxes) {
       let age = $0.ageMilliseconds.map { "\(decimal(Double($0) / 1000, places: 1)) s" }
       return [
         name($0.type, $0.key), $0.depth.grouped, age ?? "-",
@@ -108,28 +114,6 @@ extension AppStatus.Actors {
   }
 }
 
-/// No lines without rows.
-private func table<Row>(
-  _ headings: [String], numeric: Set<Int>, _ rows: [Row], _ cells: (Row) -> [String]
-) -> [String] {
-  var table = TextTable(headings, numeric: numeric)
-  for row in rows { table.append(cells(row).map(\.escapingControls)) }
-  return rows.isEmpty ? [] : table.lines
-}
-
 extension Int {
   fileprivate var megabytes: String { "\(decimal(Double(self) / 1_048_576, places: 1)) MB" }
-}
-
-extension String {
-  /// With JSON's escapes for the characters that could command a terminal or reorder its line.
-  fileprivate var escapingControls: String {
-    unicodeScalars.map { scalar in
-      switch scalar.properties.generalCategory {
-      case .control, .format, .lineSeparator, .paragraphSeparator:
-        scalar.utf16.map { "\\u\(String(0x10000 + Int($0), radix: 16).dropFirst())" }.joined()
-      default: String(scalar)
-      }
-    }.joined()
-  }
 }

@@ -32,3 +32,14 @@ package struct TextTable {
     }
   }
 }
+
+extension TextTable {
+  /// A table of users' text, which stays text in a terminal. It has no lines without rows.
+  static func lines<Row>(
+    _ headings: [String], numeric: Set<Int>, _ rows: [Row], _ cells: (Row) -> [String]
+  ) -> [String] {
+    var table = TextTable(headings, numeric: numeric)
+    for row in rows { table.append(cells(row).map(\.escapingControls)) }
+    return rows.isEmpty ? [] : table.lines
+  }
+}

@@ -4,7 +4,8 @@ import Foundation
 /// Plants the bugs of actors, or those named as arguments. It is a program of its own so that it can be
 /// optimised: a seed takes a second here, and ten in a test.
 ///
-/// With `FIRST LAST`, it plants none, and runs each of these seeds in one of the scenarios.
+/// With `FIRST LAST`, it plants none, and runs each of these seeds in one of the scenarios. A third number selects
+/// one scenario for all.
 @main enum BugSearch {
   /// The seeds that are tried first. If one no longer finds its bug, the search from seed 1 prints
   /// the seed to put here.
@@ -27,6 +28,7 @@ import Foundation
     // Odd seeds have runs, and a shard that misses a seal traps.
     case .forkLosesCommit: try simulateBank(seed: 2 * seed)
     case .lateClaim: try DrainSimulation.simulate(seed: seed)
+    case .staleEdit: try ReadSimulation.simulate(seed: seed)
     case .lostWakeUp: try WatchSimulation.simulate(seed: seed)
     case .staleIndexRow: try IndexSimulation.simulate(seed: seed)
     case .cutByLogTime, .cutAcrossFork: try ArchiveSimulation.simulate(seed: seed)
@@ -59,8 +61,8 @@ import Foundation
     return false
   }
 
-  private static func passes(seed: UInt64) -> Bool {
-    // No scenario chooses its faults by the remainder of eleven.
+  private static func passes(seed: UInt64, scenario: Int?) -> Bool {
+    // No scenario chooses its faults by the remainder of thirteen.
     let scenarios: [(UInt64) throws -> Void] = [
       { try simulateBank(seed: $0) }, { try simulateBank(seed: $0) },
       { try simulateBank(seed: $0) }, { try RolloutSimulation.simulate(seed: $0) },
@@ -69,9 +71,11 @@ import Foundation
       { try IndexSimulation.simulate(seed: $0) },
       { try MemberSimulation.simulateHandovers(seed: $0) },
       { try MemberSimulation.simulateReplacement(seed: $0) },
+      { try ReadSimulation.simulate(seed: $0) }, { try ReadSimulation.simulate(seed: $0) },
     ]
-    do { try scenarios[Int(seed) % scenarios.count](seed) } catch {
-      print("seed \(seed) FAILED in scenario \(Int(seed) % scenarios.count): \(error)")
+    let number = scenario ?? Int(seed) % scenarios.count
+    do { try scenarios[number % scenarios.count](seed) } catch {
+      print("seed \(seed) FAILED in scenario \(number): \(error)")
       return false
     }
     return true
@@ -80,8 +84,9 @@ import Foundation
   static func main() {
     let names = ProcessInfo.processInfo.arguments.dropFirst()
     let seeds = names.compactMap { UInt64($0) }
-    if seeds.count == 2 {
-      let failedCount = (seeds[0]...seeds[1]).count { !passes(seed: $0) }
+    if seeds.count >= 2 {
+      let scenario = seeds.dropFirst(2).first.map { Int($0) }
+      let failedCount = (seeds[0]...seeds[1]).count { !passes(seed: $0, scenario: scenario) }
       print("seeds \(seeds[0]) to \(seeds[1]): \(failedCount) failed")
       exit(failedCount == 0 ? EXIT_SUCCESS : EXIT_FAILURE)
     }

@@ -256,6 +256,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
   case twoOwners
   /// A leader whose release lacks an index writes without marking it incomplete.
   case staleIndexRow
+  /// An edit is applied although its actor has changed since the inspection.
+  case staleEdit
   /// An archive marks each shard at the same log time, and not at a consistent cut.
   case cutByLogTime
   /// The taker of a free unique value asks its former owner in that actor's turn.

@@ -70,6 +70,12 @@ import Testing
     }
   }
 
+  @Test("scans, pages, counts and edits agree with a model through a migration and a restore")
+  func reads() throws {
+    let counts = try Self.seeds.map { try ReadSimulation.simulate(seed: 3 * $0).counts }
+    #expect(counts.contains { $0.comparisons > 1 && $0.edits > 0 && $0.refusedEdits > 0 })
+  }
+
   @Test("a freed unique value can be taken, and one of several claims wins")
   func handovers() {
     for seed in Self.seeds {

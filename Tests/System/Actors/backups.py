@@ -76,6 +76,13 @@ class Bank(Processes):
         writes = (line.split() for line in self.lines("write", self.folder.glob("*.log")))
         return {words[0]: [offset + int(word) / 1e9 for word in words[3:]] for words in writes}
 
+    def totals(self, node, request):
+        """Checks that a job finds all money, and returns how much of it was under way."""
+        self.do(node, request)
+        totals = json.loads(self.lines("totals", [self.nodes[node].log])[-1])
+        assert totals["balances"] + totals.get("transfers", 0) == 100 * totals["accounts"], totals
+        return totals.get("transfers", 0)
+
     def audit(self):
         """Checks the total once all messages and timers have run, and returns the transfers."""
 
@@ -213,6 +220,56 @@ class BackupTest(unittest.TestCase):
             self.assertEqual([name for name in sent if times.get(name, [0])[0] > end], [])
             print(f"time {number + 1} is exact with {len(sent)} transfers, and lacks {max(0, missing):.1f} s", flush=True)
         self.assertIn("before", maker.ask(1, f"make {archive} {ranges[0][0] - 1} {self.folder}/none"))
+
+    def test_jobs_add_up(self):
+        temporary = self.folder / "tmp"
+        temporary.mkdir()
+        bank = self.bank(3, options.accounts // 5, MEMORY=str(512 << 10), TMPDIR=str(temporary))
+        archive = self.folder / "archive"
+        archiver = self.follow(bank, archive)
+        for node in 4 * [*bank.nodes]:
+            bank.do(node, "load")
+        live = []
+        for number in range(options.backups):
+            reader, victim = random.sample([1, 2, 3], 2)
+            killer = threading.Timer(random.uniform(0, 0.1), bank.restart, [victim])
+            killer.start()
+            live.append(bank.totals(reader, f"totals {self.folder}/output-{number}" if number % 3 == 1 else "totals"))
+            killer.join()
+            for _ in range(4):
+                bank.do(victim, "load")
+        self.await_mark(archiver)
+        archiver.terminate()
+        archiver.wait()
+        # Without a load, the node that replays has the machine to itself.
+        for node in (1, 2, 3):
+            bank.restart(node)
+        ranges = self.restorable(archive)
+        moments = [random.uniform(*random.choices(ranges, [b - a for a, b in ranges])[0]) for _ in range(20)]
+        archived = [bank.totals(1, f"totals-at {archive} {moment}") for moment in moments]
+        print(f"exact with these amounts under way: live {live}, in the archive {archived}", flush=True)
+        self.assertTrue(any(live + archived))
+        self.assertEqual(os.listdir(temporary), [])
+
+    def test_show(self):
+        secret, archive, backup = self.folder / "secret", self.folder / "archive", self.folder / "backup"
+        secret.write_text("5e" * 32)
+        bank = self.bank(1, 3, CYCLADES_SECRET_FILE=str(secret))
+        self.command("actor", "show", *bank.connect, "Account", "1", failing="secret")
+        self.environment["CYCLADES_SECRET_FILE"] = str(secret)
+        bank.audit()
+        self.follow(bank, archive).terminate()
+        bank.do(1, f"backup {backup}")
+        state = {"balance": 100, "version": 3, "sent": ['"first"\n1'], "fired": ['"first"\n1'], "received": ['"first"\n0']}
+        for source in (bank.connect, ("--input", backup), ("--input", archive)):
+            shown = json.loads(self.command("actor", "show", *source, "Account", "1", "--json"))
+            self.assertEqual(shown, {"type": "Account", "key": "1", "state": state, "timers": [], "mailbox": [], "setAside": []})
+            self.assertIn('\n  "balance": 100,\n', self.command("actor", "show", *source, "Account", "1"))
+            self.command("actor", "show", *source, "Account", "\x1b[2J", failing='has the key "\\u{1B}[2J"')
+        self.command("actor", "show", "--input", archive, "--at=2020-01-01T00:00:00Z", "Account", "1", failing="is before")
+        self.command("actor", "show", "--input", backup, "--at=2020-01-01T00:00:00Z", "Account", "1", failing="Remove --at")
+        (backup / "shard-00005").write_bytes((backup / "shard-00005").read_bytes()[:-1] + b"?")
+        self.command("actor", "show", "--input", backup, "Account", "1", failing="shard-00005 is")
 
     def test_archive_on_s3(self):
         self.start_s3()

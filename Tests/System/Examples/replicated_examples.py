@@ -95,6 +95,27 @@ def transfers(program):
         expect(sorted(lines())[::2], ["alice has 200 cents left", "the transfer failed: InsufficientFunds(balance: 200)"])
 
 
+def billing(program):
+    lines = subprocess.run([program], capture_output=True, text=True, check=True, timeout=TIMEOUT).stdout.splitlines()
+    expect(
+        lines,
+        [
+            "the payer refuses acme/5: insufficientFunds",
+            "the payee refuses acme/3, and acme has 400",
+            "all accounts and transfers have [400]",
+            "deliver(_:) waits: the method threw Unreachable()",
+            'three minutes later: ["paid, at attempt 3"]',
+            "latest: acme/5 is open",
+            "latest: acme/3 is paid",
+            "5 invoices are open",
+            "acme was billed 900",
+            "month 1 of 2027: 600",
+            "month 2 of 2027: 1500",
+            "0 invoices had an earlier form",
+        ],
+    )
+
+
 def scheduled_job(program):
     with instances(program) as (processes, folder):
 
@@ -185,6 +206,7 @@ CHECKS = {
     "BankInMemory": bank_in_memory,
     "Visits": visits,
     "Orders": orders,
+    "Billing": billing,
     "Carts": carts,
     "Transfers": transfers,
     "ScheduledJob": scheduled_job,

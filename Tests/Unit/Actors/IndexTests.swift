@@ -44,7 +44,7 @@ distributed actor Misindexed: DurableActor {
             email: emails[index], score: scores[index], ratio: ratios[index],
             joined: Date(timeIntervalSince1970: Double(index - 4) * 1e9), token: tokens[index]))
       }
-      func check<Value>(_ index: ActorIndex<Player, Value>) async throws -> [Value] {
+      func check<Value: Comparable>(_ index: ActorIndex<Player, Value>) async throws -> [Value] {
         let entries = try await cluster.keys(orderedBy: index).page(limit: 100).entries
         #expect(entries.map(\.key) == keys)
         #expect(try await cluster.keys(orderedBy: index, descending: true).all == keys.reversed())

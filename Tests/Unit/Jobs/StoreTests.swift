@@ -1,5 +1,6 @@
 import CycladesClient
 import CycladesPaxos
+import CycladesReplication
 import CycladesServer
 import CycladesTransport
 import Foundation
@@ -258,17 +259,20 @@ struct StoreTests {
       .appending(path: "cyclades-test-\(UUID().uuidString)")
     try FileManager.default.createDirectory(at: parent, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(at: parent) }
-    let living = try StagingFolder(in: parent)
+    let living = try StagingFolder(in: parent.path)
     let dead = parent.appending(path: "cyclades-store-dead")
     try FileManager.default.createDirectory(at: dead, withIntermediateDirectories: true)
     for name in ["lock", "shard-0"] {
       try "x".write(to: dead.appending(path: name), atomically: true, encoding: .utf8)
     }
-    let next = try StagingFolder(in: parent)
+    let next = try StagingFolder(in: parent.path)
     func names() throws -> Set<String> {
-      Set(try FileManager.default.contentsOfDirectory(atPath: parent.path))
+      Set(
+        try FileManager.default.contentsOfDirectory(atPath: parent.path).map {
+          "\(parent.path)/\($0)"
+        })
     }
-    #expect(try names() == [living.url.lastPathComponent, next.url.lastPathComponent])
+    #expect(try names() == [living.path, next.path])
     living.remove()
     next.remove()
     #expect(try names() == [])

@@ -69,7 +69,9 @@ extension ActorCluster {
     }
     do {
       guard let state = try found.get() else { return .value(try SmallBytes(encoding: false)) }
-      let entries = try await type.checkState(state, owner, self, [IndexID(of: entry.rawSpan)])
+      let entries = try await type.states.check(
+        state, of: owner, in: self, [IndexID(of: entry.rawSpan)]
+      ).entries
       return .value(try SmallBytes(encoding: entries.unique().contains(entry)))
     } catch let damage as RunError {
       return damage.isPermanent ? damage.result(.notDone) : .failure(.timeout, "it awaits a repair")

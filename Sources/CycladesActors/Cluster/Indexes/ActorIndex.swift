@@ -26,10 +26,9 @@ public struct ActorIndex<Actor: DurableActor, Value: IndexValue>: AnyActorIndex 
   /// Unique among the indexes of its actor type.
   public let name: String
   let id: IndexID
-  /// `nil` if the app has conformed a type of its own.
   let coding: SortableCoding<Value>?
   let replaced: (any AnyActorIndex)?
-  private let value: @Sendable (Actor.State) -> Value?
+  private let value: @Sendable (String, Actor.State) -> Value?
 
   /// Declares an index, which must also be listed in ``ActorSettings/indexes``.
   ///
@@ -38,29 +37,24 @@ public struct ActorIndex<Actor: DurableActor, Value: IndexValue>: AnyActorIndex 
   ///   - unique: Whether a method fails with `duplicateValue` if another actor has its new value.
   ///   - replacing: The index of the previous release, with its name and closure. It stays enforced, and
   ///     answers the queries of this one until that is complete.
-  ///   - value: Depends only on the state; `nil` leaves the actor out. A string has at most 1,024 bytes.
+  ///   - value: Depends only on the state; `nil` leaves the actor out. A value has at most 1,024 bytes.
   public init(
     _ name: String, unique: Bool = false, replacing: (any AnyActorIndex)? = nil,
     _ value: @escaping @Sendable (Actor.State) -> Value?
   ) {
+    self.init(name, unique: unique, replacing: replacing) { _, state in value(state) }
+  }
+
+  /// Declares an index whose value also depends on the actor's key.
+  public init(
+    _ name: String, unique: Bool = false, replacing: (any AnyActorIndex)? = nil,
+    _ value: @escaping @Sendable (_ key: String, Actor.State) -> Value?
+  ) {
     replaced = replacing
     self.name = name
     self.value = value
-    coding = (Value.self as? any SortableValue.Type).map { SortableCoding($0) }
+    coding = SortableCoding.make()
     id = IndexID(type: Actor.typeName, name: name, kind: coding?.kind ?? "", isUnique: unique)
-  }
-}
-
-struct SortableCoding<Value>: Sendable {
-  let kind: String
-  let append: @Sendable (Value, inout Reply) -> Void
-  let read: @Sendable (inout ByteReader) -> Value?
-
-  /// - Parameter type: `Value` itself.
-  fileprivate init<Same: SortableValue>(_ type: Same.Type) {
-    kind = Same.kind
-    append = { ($0 as! Same).appendSortable(to: &$1) }
-    read = { Same(sortable: &$0).map { $0 as! Value } }
   }
 }
 
@@ -74,8 +68,9 @@ private protocol DefinedIndex {
 extension ActorIndex: DefinedIndex {
   fileprivate func definition(for actor: Any.Type) -> Any? {
     guard actor == Actor.self, let coding else { return nil }
-    return IndexDefinitions<Actor>.Definition(index: .init(id: id, name: name)) { state, output in
-      guard let value = value(state) else { return }
+    return IndexDefinitions<Actor>.Definition(index: .init(id: id, name: name)) {
+      key, state, output in
+      guard let value = value(key, state) else { return }
       let start = output.beginSized()
       output.append(littleEndian: id.rawValue)
       coding.append(value, &output)
@@ -88,7 +83,7 @@ extension ActorIndex: DefinedIndex {
 struct IndexDefinitions<Actor: DurableActor>: Sendable {
   fileprivate struct Definition: Sendable {
     let index: IndexCatalog.Index
-    let append: @Sendable (Actor.State, inout Reply) -> Void
+    let append: @Sendable (String, Actor.State, inout Reply) -> Void
   }
 
   /// Sorted by ID.
@@ -118,7 +113,7 @@ struct IndexDefinitions<Actor: DurableActor>: Sendable {
     if let foreign = found.firstIndex(where: { $0 == nil }) {
       problem =
         "lists the index \"\(declared[foreign].name)\", which is of another actor type, or of values "
-        + "that are not supported"
+        + "that are not supported. An enum needs raw values"
     } else if Set(declared.map(\.name)).count < declared.count {
       problem = "has two indexes of the same name"
     } else if declared.count > Self.countMax
@@ -134,19 +129,20 @@ struct IndexDefinitions<Actor: DurableActor>: Sendable {
   var indexes: [IndexCatalog.Index] { all.map(\.index) }
 
   /// The entries of a state, which are not checked yet.
-  func values(of state: Actor.State) -> IndexEntries {
+  func values(of state: Actor.State, _ key: String) -> IndexEntries {
     if isEmpty { return IndexEntries() }
     var output = Reply()
     output.reserve(64)
-    for definition in all { definition.append(state, &output) }
+
+    for definition in all { definition.append(key, state, &output) }
     return IndexEntries(bytes: SmallBytes(output.bytes))
   }
 
   /// Runs the closures of only these indexes.
-  func values(of state: Actor.State, in chosen: [IndexID]) -> IndexEntries {
+  func values(of state: Actor.State, _ key: String, in chosen: [IndexID]) -> IndexEntries {
     var output = Reply()
     for definition in all where chosen.contains(definition.index.id) {
-      definition.append(state, &output)
+      definition.append(key, state, &output)
     }
     return IndexEntries(bytes: SmallBytes(output.bytes))
   }

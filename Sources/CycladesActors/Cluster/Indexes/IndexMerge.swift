@@ -7,18 +7,30 @@ import HeapModule
 
 /// Merges the pages of all shards. A row is passed on only when every shard has shown what follows it.
 struct IndexMerge: Sendable {
+  /// What the shards send of the rows.
+  enum Content {
+    case keys
+    /// With so many in the first page of each leader.
+    case states(countMax: Int)
+    case count
+  }
+
+  typealias Row = (key: [UInt8], state: StoredState?)
+  private typealias Page = (header: IndexRequest.Page, states: [StoredState])
+
   private struct Head: Comparable {
-    let row: [UInt8]
+    let row: Row
     let source: Int
 
-    static func < (a: Self, b: Self) -> Bool { a.row.rawSpan.precedes(key: b.row.rawSpan) }
+    static func == (a: Self, b: Self) -> Bool { a.row.key == b.row.key }
+    static func < (a: Self, b: Self) -> Bool { a.row.key.rawSpan.precedes(key: b.row.key.rawSpan) }
   }
 
   /// Shards whose leader merges their rows.
   private struct Source {
     var shards: [UInt32]
     /// Those after its head.
-    var rows: ArraySlice<[UInt8]> = []
+    var rows: ArraySlice<Row> = []
     /// `nil` at the end.
     var request: IndexRequest?
   }
@@ -26,6 +38,9 @@ struct IndexMerge: Sendable {
   private let cluster: ActorCluster
   private let name: String
   private let first: IndexRequest
+  private var content: Content
+  /// With `Content.count`, the rows so far.
+  private(set) var count = 0
   private var sources: [Source] = []
   private var heads = Heap<Head>()
   /// The sources without a head.
@@ -34,7 +49,8 @@ struct IndexMerge: Sendable {
   /// A small index is filled within this time, so that a query right after a start does not fail.
   private static let fillWaitMax = Duration.seconds(5)
 
-  init(_ request: IndexRequest, name: String, in cluster: ActorCluster) {
+  init(_ request: IndexRequest, _ content: Content, name: String, in cluster: ActorCluster) {
+    self.content = content
     self.cluster = cluster
     self.name = name
     first = request
@@ -49,13 +65,16 @@ struct IndexMerge: Sendable {
     return true
   }
 
-  mutating func fetchDuePages(waitsForFill: Bool = true) async throws {
+  nonisolated(nonsending) mutating func fetchDuePages(waitsForFill: Bool = true) async throws {
     let waitMax = waitsForFill ? Self.fillWaitMax : .zero
     let asksAll = sources.isEmpty ? try await begin(waitMax: waitMax) : false
     while case let due = starved.filter({ sources[$0].rows.isEmpty && sources[$0].request != nil }),
       !due.isEmpty
     {
       for (index, page) in try await fetch(due, waitMax: waitMax) { take(page, from: index) }
+      if case .states(let countMax) = content {
+        content = .states(countMax: min(2 * countMax, IndexRequest.mergedCountMax))
+      }
     }
     if asksAll { cluster.completeIndexes.note(first, at: cluster.now) }
   }
@@ -65,13 +84,18 @@ struct IndexMerge: Sendable {
     sources.append(source)
   }
 
-  private mutating func take(_ page: IndexRequest.Page, from index: Int) {
-    let source = sources[index]
+  private static func rows(of page: Page) -> ArraySlice<Row> {
+    page.header.rows.enumerated().map { ($1, $0 < page.states.count ? page.states[$0] : nil) }[...]
+  }
+
+  private mutating func take(_ found: Page, from index: Int) {
+    let (source, page) = (sources[index], found.header)
+    count += page.count ?? 0
     if let read = page.shards, !source.shards.allSatisfy(read.contains) {
       add(Source(shards: source.shards.filter { !read.contains($0) }, request: source.request))
       sources[index].shards = source.shards.filter(read.contains)
     }
-    sources[index].rows = page.rows[...]
+    sources[index].rows = Self.rows(of: found)
     guard let rest = page.rest, var request = source.request else {
       return sources[index].request = nil
     }
@@ -88,7 +112,9 @@ struct IndexMerge: Sendable {
   private mutating func begin(waitMax: Duration) async throws -> Bool {
     let byLeader = await cluster.shardsByLeader()
     var all = byLeader.map { Source(shards: $0, request: first) }
-    if let claim = first.claimOfValue, byLeader.count < cluster.options.shards,
+    if case .count = content {
+      // It has no rows by which to tell a hit.
+    } else if let claim = first.claimOfValue, byLeader.count < cluster.options.shards,
       byLeader.count == 1 || cluster.completeIndexes.isRecent(first, at: cluster.now),
       case let home = UInt32(claim.shard(among: cluster.options.shards)),
       let index = byLeader.firstIndex(where: { $0.contains(home) })
@@ -96,19 +122,19 @@ struct IndexMerge: Sendable {
       var request = first
       request.claim = ExactString(claim)
       var page = try await fetch(request, from: home, and: byLeader[index], waitMax: waitMax)
-      if let owner = page.owner, owner < cluster.options.shards {
+      if let owner = page.header.owner, owner < cluster.options.shards {
         page = try await fetch(first, from: owner, and: [], waitMax: waitMax)
-      } else if page.rest == nil, let read = page.shards {
+      } else if page.header.rest == nil, let read = page.header.shards {
         all[index].shards.removeAll(where: read.contains)
       }
-      if !page.rows.isEmpty { all = [] }
-      add(Source(shards: [], rows: page.rows[...]))
+      if !page.header.rows.isEmpty { all = [] }
+      add(Source(shards: [], rows: Self.rows(of: page)))
     }
     for source in all where !source.shards.isEmpty { add(source) }
     return !all.isEmpty
   }
 
-  mutating func next() async throws -> [UInt8]? {
+  nonisolated(nonsending) mutating func next() async throws -> Row? {
     try await fetchDuePages()
     while let source = starved.popLast() {
       if let row = sources[source].rows.popFirst() { heads.insert(Head(row: row, source: source)) }
@@ -118,9 +144,8 @@ struct IndexMerge: Sendable {
     return head.row
   }
 
-  private func fetch(_ indices: [Int], waitMax: Duration) async throws -> [(Int, IndexRequest.Page)]
-  {
-    @Sendable func page(of index: Int) async throws -> (Int, IndexRequest.Page) {
+  private func fetch(_ indices: [Int], waitMax: Duration) async throws -> [(Int, Page)] {
+    @Sendable func page(of index: Int) async throws -> (Int, Page) {
       let source = sources[index]
       return (
         index,
@@ -138,16 +163,15 @@ struct IndexMerge: Sendable {
   private func fetch(
     _ request: IndexRequest, from shard: UInt32, and others: [UInt32], waitMax: Duration
   )
-    async throws -> IndexRequest.Page
+    async throws -> Page
   {
     var request = request
     if others.count > 1 || request.claim != nil { request.shards = ShardSet(others) }
     let shard = Int(shard)
-    let call = Request(actor: .shard(shard), invocation: try request.invocation())
     var waited = Duration.zero
     while true {
       do {
-        return try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true)
+        return try await ask(request, of: shard)
       } catch let error as ActorError {
         guard error.code == .indexIncomplete, waited < min(waitMax, cluster.options.callTimeout)
         else {
@@ -156,13 +180,32 @@ struct IndexMerge: Sendable {
             reason = "no leader has answered within `callTimeout`"
           }
           throw ActorError(
-            error.code, call.actor, .notDone,
+            error.code, .shard(shard), .notDone,
             "the index \"\(name)\" of \(request.type!.text) was not read: \(reason)")
         }
         let pause = .milliseconds(10) + waited / 4
         await cluster.tasks.sleep(pause)
         waited += pause
       }
+    }
+  }
+
+  private nonisolated(nonsending) func ask(_ request: IndexRequest, of shard: Int) async throws
+    -> Page
+  {
+    switch content {
+    case .keys:
+      let call = Request(actor: .shard(shard), invocation: try request.invocation())
+      return (try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true), [])
+    case .count: return (try await cluster.read(.count(request), of: shard), [])
+    case .states(let countMax):
+      var states: [StoredState] = []
+      let header: IndexRequest.Page = try await cluster.read(
+        .states(request, countMax: countMax), of: shard
+      ) {
+        states.append(StoredState(row: try $0.fieldSpan()))
+      }
+      return (header, states)
     }
   }
 }

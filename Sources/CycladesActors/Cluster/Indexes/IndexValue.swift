@@ -1,9 +1,33 @@
 import CycladesState
 public import FoundationEssentials
 
-/// A type whose values an ``ActorIndex`` orders: `String`, the integers of up to 64 bits, `Double`, `Date`
-/// and `UUID`. Do not add conformances.
-public protocol IndexValue: Comparable, Sendable {}
+/// A type whose values an ``ActorIndex`` orders: `String`, the integers of up to 64 bits, `Double`, `Date`, `UUID`,
+/// `Bool` and ``IndexPair``.
+///
+/// An enum or another `RawRepresentable` type may conform if its raw values do, and is ordered by those.
+public protocol IndexValue: Sendable {}
+
+/// Two values of a compound index, ordered by the first and then by the second. Either may be a pair too.
+public struct IndexPair<First: IndexValue, Second: IndexValue>: IndexValue {
+  /// The value that a query can fix.
+  public var first: First
+  /// The value that orders those with the same first.
+  public var second: Second
+
+  /// Makes a pair.
+  public init(_ first: First, _ second: Second) {
+    self.first = first
+    self.second = second
+  }
+}
+
+extension IndexPair: Equatable where First: Equatable, Second: Equatable {}
+extension IndexPair: Hashable where First: Hashable, Second: Hashable {}
+
+extension IndexPair: Comparable where First: Comparable, Second: Comparable {
+  /// Compares the first values, and then the second.
+  public static func < (a: Self, b: Self) -> Bool { (a.first, a.second) < (b.first, b.second) }
+}
 
 /// Has bytes that sort as its values do, and of which none is the beginning of another. They are stored.
 protocol SortableValue: IndexValue {
@@ -50,6 +74,17 @@ extension SortableValue where Self: FixedWidthInteger {
       return nil
     }
     self.init(exactly: Int128(bits) - (sign == 0 ? 1 << 64 : 0))
+  }
+}
+
+extension Bool: IndexValue, SortableValue {
+  static var kind: String { "bool" }
+
+  func appendSortable(to output: inout Reply) { output.append(UInt8(self ? 1 : 0)) }
+
+  init?(sortable input: inout ByteReader) {
+    guard let byte = input.read(UInt8.self) else { return nil }
+    self = byte != 0
   }
 }
 

@@ -20,10 +20,14 @@ final class ReleaseCheck: Sendable {
     let findings: AppStatus.ReleaseCheck
     /// The lowest app version of the nodes since the scan began. An earlier release may have written more.
     var declaredVersion: Int
+    /// That of the replica when the scan began.
+    let appVersion: Int
+    /// See `OutdatedStates.request(of:)`.
+    let request: UInt64
     /// The earliest time for another scan because of a problem.
     let repeatsAt: Instant
     /// Whether an activation has failed since.
-    var isOutdated = false
+    var isDoubted = false
   }
 
   /// A linearizable read before a scan. A replica may lag, and after a crash it has yet to apply the last
@@ -32,8 +36,10 @@ final class ReleaseCheck: Sendable {
     var isPassed = false
     /// The lowest app version of the nodes since the read began.
     var declaredVersion: Int
+    let request: UInt64
   }
 
+  let outdated = OutdatedStates()
   private let reader: ReleaseReader
   private let runtimes: [RuntimeHandle]
   private let logger: Logger
@@ -41,7 +47,7 @@ final class ReleaseCheck: Sendable {
   private let barriers = Lock<[UInt32: Barrier]>([:])
 
   /// Set by `admit`, with what the folder's `ReleaseRecord` says.
-  private let record = Lock<(directory: String, hasChecked: Bool)?>(nil)
+  private let record = Lock<(directory: String, progress: ReleaseRecord.Progress)?>(nil)
   /// The shards that this release has read before the start, so that their runs need no scan.
   private let checkedEarlier = Lock<Set<UInt32>>([])
 
@@ -85,7 +91,7 @@ final class ReleaseCheck: Sendable {
 
   /// Begins a shard's barrier, unless it has one. A read that fails leaves none.
   private func barrier(of shard: UInt32, declaredVersion: Int) -> Barrier {
-    let new = Barrier(declaredVersion: declaredVersion)
+    let new = Barrier(declaredVersion: declaredVersion, request: outdated.request(of: shard))
     if let known = barriers.withLock({ $0[shard] }) { return known }
     barriers.withLock { $0[shard] = new }
     scan(of: shard).runtime.post { [barriers] runtime in
@@ -139,10 +145,10 @@ final class ReleaseCheck: Sendable {
         "this release cannot take over \(directory): \(problem.message) (not done: the data is intact)"
       )
     }
-    self.record.withLock { $0 = (directory, record.hasChecked) }
-    let shards = record.hasChecked ? replicas.map(\.shard) : []
+    self.record.withLock { $0 = (directory, record.progress) }
+    let shards = record.progress >= .readable ? replicas.map(\.shard) : []
     checkedEarlier.withLock { $0 = Set(shards) }
-    do { try record.add(hasChecked: record.hasChecked) } catch {
+    do { try record.add(record.progress) } catch {
       // A full disk must not keep existing data from being served.
       logger.warning("cannot record the release", metadata: ["error": "\(error)"])
     }
@@ -197,13 +203,13 @@ final class ReleaseCheck: Sendable {
       let barrier = barrier(of: replica.shard, declaredVersion: declared ?? 0)
       guard barrier.isPassed else { continue }
       barriers.withLock { $0[replica.shard] = nil }
-      await scan(replica, declaredVersion: barrier.declaredVersion, pause: pause)
+      await scan(replica, after: barrier, pause: pause)
     }
     if Task.isCancelled { return false }
     updateRecord(replicas)
     let behind = replicas.filter { $0.appVersion < options.appVersion }
     let mayRise = results.withLock { results in
-      results.values.allSatisfy { $0.findings.isClean && !$0.isOutdated }
+      results.values.allSatisfy { $0.findings.isClean && !$0.isDoubted }
         && behind.allSatisfy {
           results[$0.shard]?.machine == $0.machine
             && results[$0.shard]?.declaredVersion ?? 0 > $0.appVersion
@@ -215,16 +221,34 @@ final class ReleaseCheck: Sendable {
   }
 
   private func updateRecord(_ replicas: [Replica]) {
-    let hasChecked =
-      replicas.allSatisfy { reads($0.shard) } && !reader.types.all.contains { $0.isMigrating() }
-    guard let known = record.withLock({ $0 }), known.hasChecked != hasChecked else { return }
-    record.withLock { $0?.hasChecked = hasChecked }
+    var progress = ReleaseRecord.Progress.unchecked
+    if replicas.allSatisfy({ reads($0.shard) }),
+      !reader.types.all.contains(where: { $0.isMigrating() })
+    {
+      progress = replicas.allSatisfy { isCurrent($0.shard) } ? .current : .readable
+    }
+    guard let known = record.withLock({ $0 }), known.progress != progress else { return }
+    record.withLock { $0?.progress = progress }
     // It only spares the next start a scan.
-    try? ReleaseRecord(in: known.directory, reader.types, options).add(hasChecked: hasChecked)
+    try? ReleaseRecord(in: known.directory, reader.types, options).add(progress)
+  }
+
+  /// Whether a replica is known to have no state in an earlier form, and to get none.
+  private func isCurrent(_ shard: UInt32) -> Bool {
+    guard let result = results.withLock({ $0[shard] }) else {
+      return reads(shard) && record.withLock { $0?.progress == .current }
+        && outdated.request(of: shard) == 0
+    }
+    return result.findings.outdatedByType == nil && result.request == outdated.request(of: shard)
+      && !writesEarlierForms(atAppVersion: result.appVersion)
+  }
+
+  private func writesEarlierForms(atAppVersion version: Int) -> Bool {
+    reader.types.all.contains { $0.states.writesEarlierForm(atAppVersion: version) }
   }
 
   private func reads(_ shard: UInt32) -> Bool {
-    results.withLock { $0[shard].map { $0.findings.isClean && !$0.isOutdated } }
+    results.withLock { $0[shard].map { $0.findings.isClean && !$0.isDoubted } }
       ?? checkedEarlier.withLock { $0.contains(shard) }
   }
 
@@ -239,26 +263,33 @@ final class ReleaseCheck: Sendable {
       return true
     }
     return declaredVersion > max(replica.appVersion, result.declaredVersion)
-      || (result.isOutdated || !result.findings.isClean) && now >= result.repeatsAt
+      || (result.isDoubted || !result.findings.isClean) && now >= result.repeatsAt
+      || result.request != outdated.request(of: replica.shard)
+      || replica.appVersion > result.appVersion
+        && writesEarlierForms(atAppVersion: result.appVersion)
   }
 
   private nonisolated(nonsending) func scan(
-    _ replica: Replica, declaredVersion: Int, pause: nonisolated(nonsending) () async -> Void
+    _ replica: Replica, after barrier: Barrier, pause: nonisolated(nonsending) () async -> Void
   ) async {
     let scan = scan(of: replica.shard)
     guard let start = await scan.runtime.call({ $0.reactor.now }) else { return }
     var findings = AppStatus.ReleaseCheck()
     var first: ReleaseProblem?
-    let skipsRuns = replica.appVersion >= options.appVersion && reads(replica.shard)
-    let isComplete = await scan.forEachProblem(skipsRuns: skipsRuns, pause: pause) {
+    let skipsRuns =
+      replica.appVersion >= options.appVersion && reads(replica.shard) && isCurrent(replica.shard)
+    let counts = await scan.forEachProblem(skipsRuns: skipsRuns, pause: pause) {
       findings.add($0)
       first = first ?? $0
     }
-    guard isComplete, !Task.isCancelled, let end = await scan.runtime.call({ $0.reactor.now })
+    guard let counts, !Task.isCancelled, let end = await scan.runtime.call({ $0.reactor.now })
     else { return }
+    if !counts.isEmpty { findings.outdatedByType = counts }
+    outdated.note(findings.isClean ? counts.keys.sorted() : nil, in: replica.shard)
     // All shards may have problems, and together their scans should take little time.
     let result = Result(
-      machine: replica.machine, findings: findings, declaredVersion: declaredVersion,
+      machine: replica.machine, findings: findings, declaredVersion: barrier.declaredVersion,
+      appVersion: replica.appVersion, request: barrier.request,
       repeatsAt: end + max(Self.repeatDelayMin, (end - start) * (4 * options.shards)))
     let wasClean = results.withLock { results in
       defer { results[replica.shard] = result }
@@ -271,12 +302,13 @@ final class ReleaseCheck: Sendable {
 
   /// Has a shard scanned again, because the state of one of its actors did not decode.
   func recheck(shardOf actor: ActorAddress) {
-    results.withLock { $0[UInt32(actor.key.shard(among: options.shards))]?.isOutdated = true }
+    results.withLock { $0[UInt32(actor.key.shard(among: options.shards))]?.isDoubted = true }
   }
 
   func findings(in shard: UInt32) -> AppStatus.ReleaseCheck {
-    var unchecked = AppStatus.ReleaseCheck()
-    unchecked.uncheckedShards = 1
-    return results.withLock { $0[shard]?.findings } ?? unchecked
+    let result = results.withLock { $0[shard] }
+    var findings = result?.findings ?? AppStatus.ReleaseCheck()
+    if result?.request != outdated.request(of: shard) { findings.uncheckedShards = 1 }
+    return findings
   }
 }

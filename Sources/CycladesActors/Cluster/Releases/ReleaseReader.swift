@@ -123,11 +123,16 @@ struct ReleaseReader: Sendable {
   ///
   /// - Parameter stored: What these `indexes` have of the actor.
   nonisolated(nonsending) func problem(
-    with state: StoredState, of actor: ActorAddress, indexes: [IndexID], stored: IndexEntries
+    with state: StoredState, of actor: ActorAddress, indexes: [IndexID], stored: IndexEntries,
+    noteOutdated: (() -> Void)? = nil
   ) async -> ReleaseProblem? {
     guard let type = types[actor.type] else { return nil }
     let entries: IndexEntries
-    do { entries = try await type.checkState(state, actor, offline, indexes) } catch {
+    do {
+      let checked = try await type.states.check(state, of: actor, in: offline, indexes)
+      if let noteOutdated, checked.isOutdated() { noteOutdated() }
+      entries = checked.entries
+    } catch {
       return .state(actor, reason: "\(error)")
     }
     if entries.isSame(as: stored) { return nil }
@@ -148,8 +153,10 @@ struct ReleaseReader: Sendable {
   ) async -> ReleaseProblem? {
     guard let type = types[actor.type] else { return nil }
     let entries: IndexEntries
-    do { entries = try await type.checkState(state, actor, offline, type.indexes.map(\.id)) } catch
-    {
+    do {
+      entries = try await type.states.check(state, of: actor, in: offline, type.indexes.map(\.id))
+        .entries
+    } catch {
       return .state(actor, reason: "\(error)")
     }
     var failures = type.indexFailures(entries)

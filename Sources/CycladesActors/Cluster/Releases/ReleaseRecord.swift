@@ -3,8 +3,11 @@ import CycladesReplication
 import CycladesState
 
 /// The releases that have run on a data folder. The file `releases` has a hexadecimal fingerprint in each
-/// line, the newest last. A line with ` checked` after it says that the release has read all actors.
+/// line, the newest last. A line with ` checked` after it says that the release has read all actors, and one
+/// with ` current checked` that none was stored in an earlier form.
 struct ReleaseRecord {
+  enum Progress: Comparable { case unchecked, readable, current }
+
   private let directory: String
   private let own: String
   /// `nil` if the folder is new, restored, or of Cyclades 0.4.0 or earlier.
@@ -28,13 +31,18 @@ struct ReleaseRecord {
   /// Whether this release has run here; `nil` if the folder does not tell.
   var hasRun: Bool? { known?.contains(own) }
 
-  /// Whether this release has read all actors, and no other has run here since.
-  var hasChecked: Bool { known?.last == own + " checked" }
+  /// What this release has found, if no other has run here since.
+  var progress: Progress {
+    guard known?.last == own + " checked" else { return .unchecked }
+    return known?.dropLast().last == own + " current checked" ? .current : .readable
+  }
 
   /// Makes this release the newest.
-  func add(hasChecked: Bool) throws(ReplicationError) {
-    let newest = hasChecked ? [own, own + " checked"] : [own]
-    if known?.last == newest.last { return }
+  func add(_ progress: Progress) throws(ReplicationError) {
+    var newest = [own]
+    if progress == .current { newest.append(own + " current checked") }
+    if progress >= .readable { newest.append(own + " checked") }
+    if known?.suffix(newest.count) == newest[...] { return }
     let others = (known ?? []).filter { $0 != own && !$0.hasSuffix(" checked") }
     let lines = Array(others.suffix(Self.countMax - 1)) + newest
     try Files.replace(

@@ -128,22 +128,26 @@ struct ReplicaScan: Sendable {
   }
 
   /// Reads everything, has the leader correct outdated index entries, and calls `pause` between pages. It
-  /// ends early if the task is cancelled, and returns false if it could not read a run.
+  /// ends early if the task is cancelled.
+  ///
+  /// - Returns: By type, the states in an earlier form; `nil` if it could not read a run.
   nonisolated(nonsending) func forEachProblem(
     skipsRuns: Bool, pause: nonisolated(nonsending) () async -> Void,
     _ body: (ReleaseProblem) -> Void
-  ) async -> Bool {
-    guard let replica = await read({ $0.state }) else { return false }
+  ) async -> [String: Int]? {
+    guard let replica = await read({ $0.state }) else { return nil }
+    var outdated: [String: Int] = [:]
     for type in replica.countByType.keys.sorted() {
       reader.problem(withType: type).map(body)
       let indexes = reader.keptIndexes(of: type, in: replica.indexes?.catalog)
       var pages = Pages(replica: replica, type: type, indexes: indexes, skipsRuns: skipsRuns)
       while reader.types[type] != nil, !Task.isCancelled, !pages.isFinished {
-        guard let page = await next(of: &pages, keyBytes: Self.pageKeyBytes) else { return false }
+        guard let page = await next(of: &pages, keyBytes: Self.pageKeyBytes) else { return nil }
         for (actor, state, entries) in page where !Task.isCancelled {
           guard
             let problem = await reader.problem(
-              with: state, of: actor, indexes: indexes, stored: entries)
+              with: state, of: actor, indexes: indexes, stored: entries,
+              noteOutdated: { outdated[type, default: 0] += 1 })
           else { continue }
           body(problem)
           guard case .changedIndex = problem else { continue }
@@ -157,6 +161,6 @@ struct ReplicaScan: Sendable {
       await reader.problem(withTimer: timer.name, timer.message).map(body)
       if (index + 1) % Self.pageCount == 0 { await pause() }
     }
-    return true
+    return outdated
   }
 }

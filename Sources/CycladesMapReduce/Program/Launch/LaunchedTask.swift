@@ -73,7 +73,7 @@ package final class LaunchedTask {
       throw MapReduceError(.usage, "srun has passed on no secret; do not redirect its input")
     }
     // Only this user can enter the folder.
-    let file = folder.url.appending(path: "secret").path
+    let file = folder.path + "/secret"
     try OpenFile(creating: file).write(Array(secret.text.utf8))
     variables = secret.variables(file: file)
     if environmentVariable("SLURM_PROCID") == "0" {
@@ -125,7 +125,7 @@ package final class LaunchedTask {
   }
 
   private func startNode(at address: SocketAddress) throws -> SocketAddress {
-    let ledger = folder.url.appending(path: "ledger").path
+    let ledger = folder.path + "/ledger"
     node = try PipedProcess(
       program + ["node", "--ledger", ledger, "--listen", "\(address)"], variables: variables)
     while true {
@@ -158,7 +158,7 @@ package final class LaunchedTask {
     }
     let options = [
       "--cluster", "\(cluster)", "--listen", cluster.host.contains(":") ? "[::]:0" : "0.0.0.0:0",
-      "--memory", memory, "--spill", folder.url.path, "--shared", "/", "--allow-commands",
+      "--memory", memory, "--spill", folder.path, "--shared", "/", "--allow-commands",
     ]
     worker = (try PipedProcess(program + ["worker"] + options, variables: variables), cluster, .now)
   }

@@ -109,6 +109,7 @@ extension JobCode {
     let isOuter = [job is any LeftJoinJob.Type, job is any RightJoinJob.Type]
     var code = self
     code.broadcast = { setup, files, memoryBytes in
+      guard setup.tables.allSatisfy({ $0.rowFilePlan == nil }) else { return [] }
       let small = try SmallTable(setup, files, memoryBytes: memoryBytes, of: self) {
         side, context in
         isOuter[side] ? nil : try makeTask(setup).makeMapper(context)

@@ -81,6 +81,16 @@
           keyless: keepsSecond ? .keylessSecond : nil)
       }
     }
+    map.rowHandlers = [
+      RowHandler<Job.Row> { row in
+        let key = try work.undoingCounts { try task.state.job.key(row) }
+        try emit(row, key, task.firstRows, .first, keyless: keepsFirst ? .keylessFirst : nil)
+      },
+      RowHandler<Job.SecondRow> { row in
+        let key = try work.undoingCounts { try task.state.job.key(second: row) }
+        try emit(row, key, task.secondRows, .second, keyless: keepsSecond ? .keylessSecond : nil)
+      },
+    ]
     return map
   }
 

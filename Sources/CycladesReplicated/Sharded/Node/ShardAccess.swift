@@ -60,6 +60,12 @@ package protocol ShardObserver: AnyObject {
   /// Called inside `apply`.
   func eventsChanged(in shard: UInt32)
   func received(_ message: RawSpan, from node: NodeID)
+  /// See `ActorRecord.outdatedTypes`.
+  func outdatedTypes(in shard: UInt32) -> [String]?
+}
+
+extension ShardObserver {
+  package func outdatedTypes(in shard: UInt32) -> [String]? { nil }
 }
 
 /// An observer whose work in progress a planned handover lets finish.

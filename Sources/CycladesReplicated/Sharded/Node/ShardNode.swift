@@ -62,6 +62,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     let (owner, bytesMax) = (Owner(), configuration.limits.commandBytesMax)
     let report = { group in owner.node.flatMap { GroupReport(of: group, $0.host, $0.tracker) } }
     let backups = BackupSource(shardCount: settings.shards)
+    backups.outdatedTypes = { owner.node?.observer?.outdatedTypes(in: $0) }
     let layout = layout ?? KnownLayout(settings.foundingLayout)
     host = try ReplicaHost(configuration, reactor: reactor, logger: logger) { group in
       if group == settings.mapGroup {

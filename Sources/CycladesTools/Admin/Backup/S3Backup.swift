@@ -12,7 +12,7 @@ struct S3Backup: Sendable {
   let url: String
   private let staging: StagingFolder
 
-  var localPath: String { staging.url.path + "/backup" }
+  var localPath: String { staging.path + "/backup" }
 
   /// Returns `nil` for the path of a folder.
   init?(_ location: String) throws {
@@ -22,10 +22,8 @@ struct S3Backup: Sendable {
       }
       throw CommandFailure("'\(location)' is not supported. Use a folder or s3://BUCKET/PREFIX")
     }
-    guard let staging = try? StagingFolder() else {
-      throw CommandFailure("cannot create a temporary folder. Set TMPDIR to a writable one")
-    }
-    (self.url, self.staging) = (url, staging)
+    self.url = url
+    staging = try StagingFolder()
   }
 
   func removeLocalCopy() { staging.remove() }

@@ -7,6 +7,17 @@ struct EncodedValue: BackedUpValue {
   private let bytes: SmallBytes
   private var collections: [[EncodedValue]]
 
+  /// Takes the durable collections that a row leaves out.
+  final class Detached {
+    fileprivate var path: [String] = []
+    fileprivate(set) var collections: [(path: [String], entries: [EncodedValue])] = []
+
+    static let file = "_entries.jsonl"
+  }
+
+  /// If set, a string stands for each of its collections.
+  var detached: Detached?
+
   /// Of an encoding, and of the collections that are put into it.
   private static let depthMax = 512
 
@@ -23,6 +34,17 @@ struct EncodedValue: BackedUpValue {
   var isWellFormed: Bool {
     var text = JSONText()
     return (try? write(to: &text, depth: 0)) != nil
+  }
+
+  /// The names of its fields, or its kind if it is no record. It tells some changes of a type.
+  var outline: [String] {
+    let tag = bytes.withBytes { $0.littleEndianInteger(as: UInt8.self) }.flatMap(Format.Tag.init)
+    guard tag == .record, isWellFormed else {
+      return tag == .list || tag == .string ? ["(\(tag!))"] : []
+    }
+    var names: [String] = []
+    try? Self.forEachChild(of: bytes) { name, _ in names.append(name ?? "") }
+    return names
   }
 
   /// Visits the fields of a well-formed record, the items of a list, or else the value without a name.
@@ -85,9 +107,12 @@ struct EncodedValue: BackedUpValue {
     case .bytes: text.append("[\(try input.counted().map { String($0) }.joined(separator: ","))]")
     case .list, .record:
       text.append(tag == .list ? "[" : "{")
-      for _ in 0..<(try input.varint()) {
-        if tag == .record { text.beginField(try input.string()) }
+      for index in 0..<(try input.varint()) {
+        let name = tag == .record ? try input.string() : nil
+        if let name { text.beginField(name) }
+        detached?.path.append(name ?? "\(index)")
         try write(&input, to: &text, depth: depth + 1)
+        detached?.path.removeLast()
       }
       text.append(tag == .list ? "]" : "}")
       // `Codable` gives a `Decimal` as the words of its mantissa, which no job could sum.
@@ -105,6 +130,11 @@ struct EncodedValue: BackedUpValue {
     guard let shape = CollectionReference.Shape(rawValue: Int(reference & 3)),
       reference >> 2 < collections.count
     else { throw FastDecoder.mismatch }
+    if let detached {
+      let entries = collections[Int(reference >> 2)]
+      detached.collections.append((detached.path, entries))
+      return text.append(quoting: "\(entries.count) entries in \(Detached.file)")
+    }
     text.append(shape == .record ? "{" : "[")
     for entry in collections[Int(reference >> 2)] {
       try entry.write(to: &text, in: shape, depth: depth + 1)
@@ -165,5 +195,13 @@ extension JSONText {
   mutating func add(_ name: String, _ value: EncodedValue) {
     beginField(name)
     append(value)
+  }
+
+  mutating func addCall(_ method: String, _ arguments: [SmallBytes]) {
+    add("method", method)
+    beginField("arguments")
+    append("[")
+    for argument in arguments { append(EncodedValue(bytes: argument)) }
+    append("]")
   }
 }

@@ -3,6 +3,7 @@ import CycladesMapReduce
 import CycladesOperations
 import CycladesReplication
 import CycladesSupport
+import CycladesTransport
 import Glibc
 
 /// `cyclades export`: writes the backup of an app as JSON Lines.
@@ -13,7 +14,8 @@ package struct ExportCommand: ParsableCommand {
     discussion: """
       Each type of actor becomes TYPE.jsonl, with the columns type, key and state. A replicated \
       state becomes state.jsonl, with a row for each entry of each of its fields. Messages, timers \
-      and events go into files that begin with '_', which a job on the whole folder skips.
+      and events go into files that begin with '_', which a job on the whole folder skips. So do the \
+      entries of an actor whose row would exceed 32 MiB.
       """)
 
   @Option(
@@ -22,6 +24,10 @@ package struct ExportCommand: ParsableCommand {
 
   @Option(help: ArgumentHelp("A new or empty folder.", valueName: "dir"))
   var output: String
+
+  @Flag(
+    help: "Export actors even if some of their states await a migration, and so have other fields.")
+  var asStored = false
 
   @Flag(help: "Print the result as JSON.")
   var json = false
@@ -62,8 +68,14 @@ package struct ExportCommand: ParsableCommand {
     let terminal = Terminal(descriptor: STDERR_FILENO)
     defer { terminal.clear() }
     var report = AppBackupReport(backup.manifest)
-    report.rows = try ExportTables(in: output).write(backup) {
+    let forms = asStored ? nil : FormCheck(appVersion: backup.manifest.cut.appVersion)
+    let tables = ExportTables(in: output, forms: forms)
+    report.rows = try tables.write(backup) {
       terminal.progress(Double($0) / Double(backup.shards.count), "exporting")
+    }
+    terminal.clear()
+    for warning in tables.forms?.warnings ?? [] {
+      writeAll("Warning: \(warning.escapingControls).\n", to: STDERR_FILENO)
     }
     return report
   }

@@ -22,14 +22,27 @@ final class ExportTables {
   private var tables: [String: Table] = [:]
   private var lastType = (name: "", file: "+.jsonl")
 
-  init(in folder: String) { self.folder = folder }
+  /// `nil` if mixed forms are wanted.
+  private(set) var forms: FormCheck?
+
+  /// Half of what a job reads as one row.
+  private static let rowBytesMax = 32 << 20
+
+  init(in folder: String, forms: FormCheck?) {
+    self.folder = folder
+    self.forms = forms
+  }
 
   /// Returns the number of rows of each file.
   func write(_ backup: AppBackup, progress: (_ completedShards: Int) -> Void) throws
     -> [String: Int]
   {
     if backup.manifest.cut.stateType == nil {
-      try backup.readActors(progress: progress, state: addActor, record: add)
+      try backup.readActors(
+        progress: {
+          forms?.beginShard()
+          progress($0)
+        }, state: addActor, record: add)
     } else {
       for shard in backup.shards {
         progress(shard)
@@ -70,10 +83,39 @@ final class ExportTables {
 
   private func addActor(type: String, key: String, state: EncodedValue) throws {
     if type != lastType.name { lastType = (type, Self.file(ofType: type)) }
-    try addRow(to: lastType.file) {
-      $0.add("type", type)
-      $0.add("key", key)
-      $0.add("state", state)
+    try forms?.check(state, of: type)
+    try add(state, as: "state", to: lastType.file, of: (type, key), at: [])
+  }
+
+  /// A row that would be too large for a job leaves the entries of its durable collections to rows of their own.
+  ///
+  /// - Parameter path: The fields and the position that lead to an entry.
+  private func add(
+    _ value: EncodedValue, as column: String, to file: String,
+    of actor: (type: String, key: String),
+    at path: [String]
+  ) throws {
+    var value = value
+    try addRow(to: file) { row in
+      row.add("type", actor.type)
+      row.add("key", actor.key)
+      if let index = path.last.flatMap({ Int($0) }) {
+        row.add("collection", path.dropLast().joined(separator: "."))
+        row.add("index", index)
+      }
+      let start = row.bytes.count
+      row.add(column, value)
+      guard row.bytes.count - start > Self.rowBytesMax else { return }
+      row.bytes.removeSubrange(start...)
+      value.detached = EncodedValue.Detached()
+      row.add(column, value)
+    }
+    for (fields, entries) in value.detached?.collections ?? [] {
+      for (index, entry) in entries.enumerated() {
+        try add(
+          entry, as: "entry", to: EncodedValue.Detached.file, of: actor,
+          at: path + fields + ["\(index)"])
+      }
     }
   }
 
@@ -84,6 +126,7 @@ final class ExportTables {
       try add(message, to: "_messages.jsonl", "setAside", reason)
     case .timer(let message, let deadline):
       try add(message, to: "_timers.jsonl", "due", isoTime(milliseconds: deadline))
+    case .outdatedTypes(let types): forms?.note(outdated: types)
     case .idempotencyKey, .outgoing, .delivered, .indexCatalog, .indexEntries: break
     }
   }
@@ -96,11 +139,7 @@ final class ExportTables {
       row.add("key", message.key)
       row.add("timer", message.timer)
       row.add(column, value)
-      row.add("method", message.method)
-      row.beginField("arguments")
-      row.append("[")
-      for argument in message.arguments { row.append(EncodedValue(bytes: argument)) }
-      row.append("]")
+      row.addCall(message.method, message.arguments)
     }
   }
 

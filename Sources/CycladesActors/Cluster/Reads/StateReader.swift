@@ -1,0 +1,57 @@
+import CycladesState
+import CycladesTransport
+
+/// Decodes stored states as an activation would, with migrations and defaults. It runs no method.
+package struct StateReader<Actor: DurableActor>: Sendable {
+  let shared: ActorInstance<Actor>.Shared
+  private let cluster: ActorCluster
+
+  init(in cluster: ActorCluster) throws(ActorError) {
+    guard let type = cluster.types[Actor.self] else {
+      throw ActorError(.unknownActor, Self.address(""), .notDone, "list its type in `actors`")
+    }
+    shared = type.states as! ActorInstance<Actor>.Shared
+    self.cluster = cluster
+  }
+
+  /// For a process without a cluster.
+  package init() throws { try self.init(in: ActorTypes([Actor.self]).offline()) }
+
+  package static func address(_ key: String) -> ActorAddress {
+    ActorAddress(type: Actor.typeName, key: key)
+  }
+
+  static func failure(_ error: any Error, of key: String) -> ActorError {
+    ActorError(
+      .coding, address(key), .notDone,
+      "its stored state does not decode as \(Actor.State.self): \(error). It is intact; make the type or "
+        + "its `stateCodec` read it")
+  }
+
+  nonisolated(nonsending) func load(_ stored: StoredState, key: String) async throws(ActorError)
+    -> (state: Actor.State, loader: StateLoader)
+  {
+    do {
+      if let loaded = try shared.loadAtOnce(stored, key: key) { return loaded }
+      return try await shared.load(stored, of: Self.address(key), in: cluster)
+    } catch {
+      throw Self.failure(error, of: key)
+    }
+  }
+
+  /// For a thread that may block. Only an instance knows the defaults, and only a task can ask it.
+  func waitForState(_ stored: StoredState, key: String) throws -> Actor.State {
+    do {
+      if let loaded = try shared.loadAtOnce(stored, key: key) { return loaded.state }
+    } catch {
+      throw Self.failure(error, of: key)
+    }
+    let outcome = ThreadOutcome<Actor.State>()
+    Task.detached(executorPreference: MethodExecutor.shared) {
+      do { outcome.set(.success(try await load(stored, key: key).state)) } catch {
+        outcome.set(.failure(error))
+      }
+    }
+    return try outcome.wait()
+  }
+}
