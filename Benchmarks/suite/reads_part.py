@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -50,12 +49,8 @@ class _Invoices(PostgreSQL):
 
     def scan(self) -> Turn:
         """It sends all rows to a client that discards them, where a scan also decodes each."""
-
-        def copy() -> int:
-            command = [self._programs / "psql", "-X", "--command=COPY invoices TO STDOUT (FORMAT binary)"]
-            return subprocess.run(command, check=True, stdout=subprocess.DEVNULL, **self._options).returncode
-
-        return (self._sql.ask("SELECT sum(cents) FROM invoices;"), *self._turn(copy)[1:])
+        copy = self._turn(lambda: self._sql.ask("\\copy invoices TO '/dev/null' (FORMAT binary)\nSELECT 1;"))
+        return self._sql.ask("SELECT sum(cents) FROM invoices;"), copy[1], copy[2]
 
     def job(self) -> Turn:
         months = "SELECT date_part('month', issued_at)::int AS month, sum(cents) FROM invoices GROUP BY 1"
@@ -70,7 +65,8 @@ def _turn(cluster: Cluster, *words: object) -> Turn:
 
 def invoices(setup: Setup) -> list[Figure]:
     with contextlib.ExitStack() as cleanup:
-        cluster, peer = Cluster(cleanup, setup), _Invoices(cleanup, setup.scratch)
+        peer = _Invoices(cleanup, setup.scratch)
+        cluster = Cluster(cleanup, setup)
         cluster.start(1, 2, 3)
         cluster.ask("issue", INVOICES)
         backup = cluster.folder / "snapshot"

@@ -33,7 +33,7 @@ extension ActorShard: ActorRecordSource {
   private func writeStates(to writer: inout ActorRecordWriter) throws {
     guard format == .runs || indexes != nil || writer.types != nil else {
       return try states.forEachState { type, key, state in
-        key.withBytes { writer.beginState(type: type, key: $0) }
+        type.withBytes { type in key.withBytes { writer.beginState(type: type, key: $0) } }
         try state.write(to: &writer)
       }
     }
@@ -44,12 +44,19 @@ extension ActorShard: ActorRecordSource {
 
   private func write(_ cursor: StateCursor, to writer: inout ActorRecordWriter) throws {
     var entries = try writer.takesIndexes ? entryCursor() : nil
-    while let (actor, state) = try cursor.next() {
-      if let found = try entries?.entries(of: actor) { try writer.add(.indexEntries(found)) }
-      let key = Array(actor.key.utf8)
-      writer.beginState(type: SmallBytes(Array(actor.type.utf8)), key: key.rawSpan)
-      try state.write(to: &writer)
-    }
+    while try cursor.nextRow({ key, row in
+      if let found = try entries?.entries(of: RowKey.actor(of: key)) {
+        try writer.add(.indexEntries(found))
+      }
+      let path = key.extracting(droppingFirst: RowKey.states.count)
+      var slash = 0
+      while path.littleEndianInteger(at: slash, as: UInt8.self) ?? RowKey.slash != RowKey.slash {
+        slash += 1
+      }
+      writer.beginState(
+        type: path.extracting(first: slash), key: path.extracting(droppingFirst: slash + 1))
+      try StoredState(row: row).write(to: &writer)
+    }) {}
   }
 
   private func writeMessages(to writer: inout ActorRecordWriter, outbox: Outbox) throws {
@@ -89,7 +96,7 @@ extension Outbox {
 
 extension StoredState: BackedUpValue {
   fileprivate func write(to writer: inout ActorRecordWriter) throws {
-    try writer.addValue(bytes, entryCounts: collections.map(\.count))
+    try bytes.withBytes { try writer.addValue($0, entryCounts: collections.map(\.count)) }
     for tree in collections {
       // Without gaps, which Cyclades 0.4.0 refuses in an array.
       var slot = tree.firstSlot() ?? 0

@@ -208,23 +208,19 @@ struct StateCursor: Sendable {
   func next() throws -> (actor: ActorAddress, state: StoredState)? {
     var found: (ActorAddress, StoredState)?
     _ = try nextRow { key, value in
-      let path = [UInt8](copying: key.extracting(droppingFirst: RowKey.states.count))
-      found = (
-        ActorAddress(path: ExactString(String(decoding: path, as: UTF8.self))),
-        withValues ? StoredState(row: value) : StoredState()
-      )
+      found = (RowKey.actor(of: key), withValues ? StoredState(row: value) : StoredState())
     }
     return found
   }
 
   /// Like `next`, with the row as it is stored; false at the end.
-  func nextRow(_ body: (_ key: RawSpan, _ value: RawSpan) -> Void) throws -> Bool {
+  func nextRow(_ body: (_ key: RawSpan, _ value: RawSpan) throws -> Void) throws -> Bool {
     var (isInside, isFound) = (true, false)
     while isInside, !isFound,
       try rows.next({ key, kind, value in
         isInside = key.extracting(first: prefix.count).hasSameBytes(as: prefix.rawSpan)
         isFound = isInside && kind != .tombstone
-        if isFound { body(key, value) }
+        if isFound { try body(key, value) }
       })
     {}
     return isFound

@@ -53,3 +53,9 @@ extension Reply {
     if byteCount > keptBytesMax { self = Reply() } else { removeAll() }
   }
 }
+
+extension String {
+  init(copying bytes: RawSpan) {
+    self = unsafe bytes.withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }
+  }
+}

@@ -10,8 +10,15 @@ enum RowKey {
   static let entries = [UInt8(ascii: "e")]
   static let states = [UInt8(ascii: "s")]
 
-  /// The name of a type has no slash.
-  static func states(ofType type: String) -> [UInt8] { states + type.utf8 + [UInt8(ascii: "/")] }
+  /// Ends the name of a type, which has none.
+  static let slash = UInt8(ascii: "/")
+
+  static func states(ofType type: String) -> [UInt8] { states + type.utf8 + [slash] }
+
+  /// Of the key of a state.
+  static func actor(of key: RawSpan) -> ActorAddress {
+    ActorAddress(path: ExactString(String(copying: key.extracting(droppingFirst: states.count))))
+  }
 
   static func append(entry: RawSpan, key: RawSpan, to output: inout [UInt8]) {
     output += indexed
@@ -23,7 +30,7 @@ enum RowKey {
   static func append(_ prefix: [UInt8], type: RawSpan, key: RawSpan, to output: inout [UInt8]) {
     output += prefix
     output.append(copying: type)
-    output.append(UInt8(ascii: "/"))
+    output.append(slash)
     output.append(copying: key)
   }
 

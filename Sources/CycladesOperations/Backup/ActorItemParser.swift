@@ -9,6 +9,24 @@ package enum StateSelection: Sendable {
     self = .some(type: Array(type.utf8), keyPrefix: Array(keyPrefix.utf8))
   }
 
+  /// Reads on to the first item that `take` cannot have or refuses, and returns whether that is the end.
+  fileprivate func takeFlatStates(
+    from input: inout ByteReader, _ take: (RawSpan, RawSpan) throws -> Bool
+  )
+    rethrows -> Bool
+  {
+    var rest = input
+    while rest.read(UInt8.self) == ActorRecord.Item.state.rawValue,
+      let type = try? rest.fieldSpan(),
+      let key = try? rest.fieldSpan(), let bytes = try? rest.fieldSpan(),
+      rest.read(UInt32.self) == 0,
+      try !contains(type: type, key: key) || take(key, bytes)
+    {
+      _ = input.readSpan(byteCount: rest.offset - input.offset)
+    }
+    return input.isAtEnd
+  }
+
   fileprivate func contains(type: RawSpan, key: RawSpan) -> Bool {
     switch self {
     case .all: return true
@@ -59,12 +77,15 @@ package struct ActorItemParser<Value: BackedUpValue> {
     codec = readsRecords ? .codable() : nil
   }
 
+  /// - Parameter flat: Is first offered each selected state without collections, and returns whether it has taken it.
   package mutating func parse(
-    _ part: [UInt8], state: (_ type: String, _ key: String, Value) throws -> Void,
+    _ part: [UInt8], flat: (_ key: RawSpan, _ bytes: RawSpan) throws -> Bool = { _, _ in false },
+    state: (_ type: String, _ key: String, Value) throws -> Void,
     record: (ActorRecord) throws -> Void
   ) throws {
     var input = ByteReader(part.rawSpan)
     while !input.isAtEnd {
+      if open.isEmpty, try selection.takeFlatStates(from: &input, flat) { return }
       let item: Item?
       do { item = try read(&input) } catch { throw malformed("\(error)") }
       switch item {

@@ -101,17 +101,17 @@ package struct ActorRecordWriter {
   }
 
   /// A value must follow.
-  package mutating func beginState(type: SmallBytes, key: RawSpan) {
+  package mutating func beginState(type: RawSpan, key: RawSpan) {
     part.append(ActorRecord.Item.state.rawValue)
-    part.append(field: type)
+    part.append(sized: type)
     part.append(sized: key)
   }
 
   /// A value must follow.
   package mutating func beginEntry(at slot: Int) { part.append(littleEndian: Int64(slot)) }
 
-  package mutating func addValue(_ bytes: SmallBytes, entryCounts: [Int]) throws {
-    part.append(field: bytes)
+  package mutating func addValue(_ bytes: RawSpan, entryCounts: [Int]) throws {
+    part.append(sized: bytes)
     part.append(list: entryCounts) { $1.append(littleEndian: UInt64($0)) }
     try flush(above: PartStream.partBytes)
   }

@@ -161,11 +161,8 @@ private final class BackupPages: StatePages, @unchecked Sendable {
       let found = BackupFile(shard, of: owner.backup)
       let (file, reader) =
         try open ?? (OpenFile(reading: found.path), BackupFileReader(found, selection))
-      let hasMore = try reader.step { count, _ in
-        try file.bytes(upTo: count)
-      } state: { key, state in
-        page.append((key, state))
-      }
+      let hasMore = try reader.step(
+        { count, _ in try file.bytes(upTo: count) }, state: { page.append(($0, $1)) })
       open = hasMore ? (file, reader) : nil
       if !hasMore { shards.removeFirst() }
     }

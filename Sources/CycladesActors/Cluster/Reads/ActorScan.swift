@@ -33,12 +33,22 @@ public struct ActorScan<Actor: DurableActor>: AsyncSequence, Sendable {
     fileprivate let scan: ActorScan
     private var begun: (reader: StateReader<Actor>, pages: any StatePages)?
     private var page: StatePages.Page.SubSequence = []
+    /// The states before `page`, last first. They are decoded together, which spares each the runtime's lookups of
+    /// generic types.
+    @usableFromInline var decoded: [Element] = []
 
     fileprivate init(scan: ActorScan) { self.scan = scan }
 
     /// The next actor, or `nil` at the end.
-    public mutating func next(isolation: isolated (any _Concurrency.Actor)?) async throws
+    @inlinable public mutating func next(isolation: isolated (any _Concurrency.Actor)?) async throws
       -> Element?
+    {
+      if let next = decoded.popLast() { return next }
+      return try await decodeMore(isolation: isolation)
+    }
+
+    @usableFromInline mutating func decodeMore(isolation: isolated (any _Concurrency.Actor)?)
+      async throws -> Element?
     {
       while page.isEmpty {
         try Task.checkCancellation()
@@ -47,6 +57,9 @@ public struct ActorScan<Actor: DurableActor>: AsyncSequence, Sendable {
         guard let next = try await pages.next() else { return nil }
         page = next[...]
       }
+      begun!.reader.decodeCurrent(from: &page, into: &decoded)
+      decoded.reverse()
+      if let next = decoded.popLast() { return next }
       let (key, stored) = page.removeFirst()
       return (key, try await begun!.reader.load(stored, key: key).state)
     }

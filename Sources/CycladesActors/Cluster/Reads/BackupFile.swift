@@ -59,32 +59,42 @@ package final class BackupFileReader {
   }
 
   func step(
-    _ read: Read, state: (_ key: String, StoredState) throws -> Void,
+    _ read: Read, flat: (_ key: RawSpan, _ bytes: RawSpan) throws -> Bool = { _, _ in false },
+    state: (_ key: String, StoredState) throws -> Void,
     record: (ActorRecord) throws -> Void = { _ in }
   ) throws -> Bool {
     guard let part = try parts.next(read).get() else {
       try parser.finish()
       return false
     }
-    try parser.parse(part, state: { try state($1, $2) }, record: record)
+    try parser.parse(part, flat: flat, state: { try state($1, $2) }, record: record)
     return true
   }
 
   package func readStates<Actor>(
     _ read: Read, as reader: StateReader<Actor>, _ body: (_ key: String, Actor.State) throws -> Void
   ) throws -> Bool {
-    try step(read) { key, stored in try body(key, reader.waitForState(stored, key: key)) }
+    let codec = reader.shared.codec
+    return try step(
+      read,
+      flat: { key, bytes in
+        let state: Actor.State
+        do { state = try codec.decode(bytes) } catch { return false }
+        try body(String(copying: key), state)
+        return true
+      }, state: { key, stored in try body(key, reader.waitForState(stored, key: key)) })
   }
 
   /// Over all files, each message of the app that has not taken effect comes once.
   package func readMessages(_ read: Read, _ body: (ActorMessage) throws -> Void) throws -> Bool {
-    try step(read) { _, _ in
-    } record: { record in
-      if case .outgoing(_, let target, let index) = record, index <= file.delivered[target] ?? 0 {
-        return
-      }
-      if let message = ActorMessage(record), message.isOfApp { try body(message) }
-    }
+    try step(
+      read, state: { _, _ in },
+      record: { record in
+        if case .outgoing(_, let target, let index) = record, index <= file.delivered[target] ?? 0 {
+          return
+        }
+        if let message = ActorMessage(record), message.isOfApp { try body(message) }
+      })
   }
 }
 

@@ -39,6 +39,20 @@ package struct StateReader<Actor: DurableActor>: Sendable {
     }
   }
 
+  /// Takes the first states of a page, as far as they need neither defaults nor collections.
+  func decodeCurrent(
+    from page: inout StatePages.Page.SubSequence,
+    into states: inout [(key: String, state: Actor.State)]
+  ) {
+    let codec = shared.codec
+    while let (key, stored) = page.first, stored.collections.isEmpty {
+      do { states.append((key, try stored.bytes.withBytes { try codec.decode($0) })) } catch {
+        return
+      }
+      page.removeFirst()
+    }
+  }
+
   /// For a thread that may block. Only an instance knows the defaults, and only a task can ask it.
   func waitForState(_ stored: StoredState, key: String) throws -> Actor.State {
     do {
