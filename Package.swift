@@ -307,7 +307,8 @@ let package = Package(
       ]),
     // The same for actors, so that an app without jobs does not compile MapReduce.
     library(
-      "CycladesActorJobs", ["CycladesActors", "CycladesMapReduce", "CycladesState", logging]),
+      "CycladesActorJobs",
+      ["CycladesActors", "CycladesMapReduce", "CycladesState", "CycladesSupport", logging]),
     library(
       "CycladesTesting",
       [

@@ -36,8 +36,8 @@ func reportTotals(of source: any ActorSource, onWorkersInto output: String? = ni
     let snapshot = try await source.snapshot(of: [Account.self])
     _ = try await MapReduce.onThread { _ in
       var job = JobConfiguration(
-        job: Totals.name, inputs: [snapshot.folder, snapshot.folder], output: output)
-      job.secondTableStart = 1
+        job: Totals.name, inputs: [snapshot.folder], output: output)
+
       job.workers = 2
       job.splitBytes = 64 << 10
       job.faultInjections = [FaultInjection(worker: 0, mapsDone: 1, signal: SIGKILL)]

@@ -80,16 +80,21 @@ extension ActorRows: RowFileFormat {
       guard let slash = path.lastIndex(of: "/") else { return (".", path[...]) }
       return (String(path[..<slash]), path[slash...].dropFirst())
     }
+    let folders = Dictionary(grouping: paths) { split($0).folder }.sorted { $0.key < $1.key }
     var files: [String: BackupFile] = [:]
     // An archive has folders below its own, which names the mistake better.
-    for (folder, given) in Dictionary(grouping: paths, by: { split($0).folder }).sorted(by: {
-      $0.key < $1.key
-    }) {
+    for (folder, given) in folders {
       let all: [BackupFile]
       do {
         all = try BackupFile.all(in: folder, type: type.typeName, readsMessages: keyPrefix == nil)
       } catch {
-        throw MapReduceError(.input, "this job reads a backup of actors", cause: error)
+        throw MapReduceError(
+          .input, "this job reads a backup of actors, but was given '\(given[0])'", cause: error)
+      }
+      guard files.isEmpty, Set(given).count == given.count else {
+        throw MapReduceError(
+          .usage, "two backups in one table would count actors twice; give only '\(folders[0].key)'"
+        )
       }
       let byName = Dictionary(given.map { (split($0).name, $0) }) { first, _ in first }
       for file in all {

@@ -3,9 +3,11 @@ public import CycladesMapReduce
 extension JobRegistry {
   /// Registers a typed job whose input is the folder of a backup or an `ActorBackup`.
   ///
-  /// Of two tables, the one that is given as `nil` is read from files as usual.
+  /// A table without such rows is read from files as usual. If both have them, the second input is by default the
+  /// first.
   @inlinable public mutating func register<Job: TypedJob>(
-    _ job: Job.Type, reading rows: ActorRows<Job.Row>?, second: ActorRows<Job.SecondRow>? = nil
+    _ job: Job.Type, reading rows: ActorRows<Job.Row>? = nil,
+    second: ActorRows<Job.SecondRow>? = nil
   ) {
     register(job)
     read(rows, second, in: Job.name)
@@ -21,7 +23,8 @@ extension JobRegistry {
 
   /// Registers a join of which one or both tables are such folders. Both are partitioned by key.
   @inlinable public mutating func register<Job: JoinJob>(
-    _ job: Job.Type, reading rows: ActorRows<Job.Row>?, second: ActorRows<Job.SecondRow>? = nil
+    _ job: Job.Type, reading rows: ActorRows<Job.Row>? = nil,
+    second: ActorRows<Job.SecondRow>? = nil
   ) {
     register(job)
     read(rows, second, in: Job.name)

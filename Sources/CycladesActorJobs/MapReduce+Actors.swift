@@ -1,5 +1,6 @@
 public import CycladesActors
 public import CycladesMapReduce
+import CycladesSupport
 import Logging
 
 // Inlinable, so that the work for each row is specialized for the job's types.
@@ -86,8 +87,9 @@ extension ActorScan {
     configuration.secondTableStart = second.map { _ in 1 }
     configuration.table.timeZone = timeZone
     configuration.syncs = false
-    // The process may be a node, whose memory belongs to its actors.
+    // The process may be a node, whose calls need most of its memory and half of its cores.
     configuration.memoryBytes = 256 << 20
+    configuration.threads = min(256, max(1, SystemLimits().processorCount / 2))
   }
 
   @usableFromInline func results<Job: TypedJob>(of job: Job.Type, on source: any ActorSource)

@@ -55,7 +55,10 @@ extension ActorShard: ActorRecordSource {
       }
       writer.beginState(
         type: path.extracting(first: slash), key: path.extracting(droppingFirst: slash + 1))
-      try StoredState(row: row).write(to: &writer)
+      // Without collections, a row ends with the state's bytes.
+      let size = try? FastDecoder.reading(row) { try $0.skip(.bytes) ? $0.readCount() : nil }
+      guard let size else { return try StoredState(row: row).write(to: &writer) }
+      try writer.addValue(row.extracting(last: size), entryCounts: [])
     }) {}
   }
 

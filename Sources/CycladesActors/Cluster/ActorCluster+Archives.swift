@@ -53,6 +53,14 @@ extension ActorCluster {
     from archive: String, at time: Date?, to folder: String,
     progress: (@Sendable (BackupProgress) -> Void)? = nil
   ) async throws(ReplicationError) -> Date {
+    try await replay(
+      archive, through: time, to: folder, failingAs: "no backup was written", progress)
+  }
+
+  static func replay(
+    _ archive: String, through time: Date?, to folder: String, failingAs outcome: String,
+    _ progress: (@Sendable (BackupProgress) -> Void)?
+  ) async throws(ReplicationError) -> Date {
     let isCancelled = Lock(false)
     do {
       let made = try await withTaskCancellationHandler {
@@ -71,7 +79,7 @@ extension ActorCluster {
       }
       return date(made)
     } catch {
-      throw ReplicationError(notDone: "no backup was written", because: error)
+      throw ReplicationError(notDone: outcome, because: error)
     }
   }
 

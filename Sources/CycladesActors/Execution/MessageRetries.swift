@@ -48,6 +48,14 @@ struct MessageRetries {
     backoffs.min.flatMap { $0.number == message.number ? $0.failureCount : nil } ?? 0
   }
 
+  /// Makes all retries due.
+  mutating func expedite() {
+    backoffs = Heap(
+      backoffs.unordered.map {
+        Backoff(until: Instant(nanoseconds: 0), number: $0.number, failureCount: $0.failureCount)
+      })
+  }
+
   mutating func backOff(from message: Message, until time: Instant, failureCount: Int) {
     if backoffs.min?.number == message.number { backoffs.removeMin() }
     backoffs.insert(Backoff(until: time, number: message.number, failureCount: failureCount))

@@ -365,6 +365,7 @@ final class ShardLeader {
       scheduler.wake(activation)
       if let effects = work.effects {
         relay.committed(effects.messages)
+        if effects.isEdit { activation.retries.expedite() }
         if effects.isEdit || effects.setsAside != 0 { logRepair(effects, work) }
       }
       guard let call = work.call else {

@@ -44,6 +44,11 @@ struct PlannedJob {
       memoryBytes
       ?? min(configuration.memoryBytes, MemoryShare.affordable(processes: configuration.workers))
     code = try jobs.code(configuration.job)
+    // One backup has the rows of both tables.
+    if code.rowFiles.compactMap(\.self).count == 2, configuration.secondTableStart == nil {
+      configuration.secondTableStart = configuration.inputs.count
+      configuration.inputs += configuration.inputs
+    }
     var setup = JobSetup(
       name: code.name, version: code.version, arguments: configuration.arguments,
       partitions: 1, badRecordLimit: configuration.badRecordLimit,

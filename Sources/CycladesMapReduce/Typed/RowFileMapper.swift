@@ -75,6 +75,9 @@ final class RowFileMapper<Row>: SplitMapper {
       if work.memory.overflow.take() { throw MapReduceError.overflow }
     } catch {
       let (name, code) = (name(), (error as? MapReduceError)?.code ?? .job)
+      guard work.skipsBadRecords else {
+        throw MapReduceError(code, "the job failed in map, at \(name)", cause: error)
+      }
       let bytes = Array(name.utf8)
       try work.rowFailed(MapReduceError(code, name, cause: error), bytes.rawSpan, at: position)
     }

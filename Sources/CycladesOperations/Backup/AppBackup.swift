@@ -81,7 +81,8 @@ package struct AppBackup: Sendable {
         names.contains(BackupDirectory.serverManifest)
         ? "is a backup of the server, not of an app. Use `cyclades restore` for it"
         : names.contains(BackupDirectory.archiveHeader)
-          ? "is an archive. Make a backup of it with `ActorCluster.makeBackup`"
+          ? "is an archive. Make a backup of it with `ActorCluster.makeBackup`, or read it with "
+            + "`ActorBackup(archive:at:actors:)`"
           : "is not a complete backup: it has no manifest. Check the path, or use another backup"
       throw ReplicationError(.foreignFolder, "\(directory.name) \(problem)")
     }

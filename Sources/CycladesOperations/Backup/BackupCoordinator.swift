@@ -64,7 +64,8 @@ package struct BackupCoordinator: Sendable {
       return manifest
     } catch {
       try? await runtime.offload { [claimed] in claimed?.discard() }
-      throw ReplicationError(notDone: "no backup was written", because: error)
+      throw ReplicationError(
+        notDone: types == nil ? "no backup was written" : "no snapshot was taken", because: error)
     }
   }
 

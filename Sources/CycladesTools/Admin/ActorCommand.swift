@@ -42,7 +42,7 @@ package struct ActorCommand: ParsableCommand {
     @Argument(help: "The name of the actor's type.")
     var type: String
 
-    @Argument(help: "The actor's key.")
+    @Argument(help: "The actor's key. If it begins with '-', put '--' before the type.")
     var key: String
 
     func validate() throws {
@@ -54,15 +54,21 @@ package struct ActorCommand: ParsableCommand {
 
     func run() async throws {
       let found: StoredActor?
+      var advice = "Check both"
       if let connect, let cluster = try await app.openActors(connect) {
         found = try await cluster.storedActor(type: type, key: key)
+        if found == nil, let types = try? await cluster.status().actors?.countByType,
+          types[type] == nil
+        {
+          advice = "The stored types are \(types.keys.sorted())"
+        }
         await cluster.stop()
       } else {
         found = try await read(input ?? "")
       }
       guard let found else {
         throw CommandFailure(
-          "no actor of the type \(type.debugDescription) has the key \(key.debugDescription). Check both"
+          "no actor of the type \(type.debugDescription) has the key \(key.debugDescription). \(advice)"
             .escapingControls)
       }
       let report = try ActorReport(found, hasIDs: input == nil)

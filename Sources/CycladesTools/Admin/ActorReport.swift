@@ -67,13 +67,23 @@ struct ActorReport {
       TextTable.lines(
         ["MAILBOX", "ARGUMENTS", "FAILURES", "LAST ERROR"], numeric: [2], found.mailbox
       ) {
-        [$0.method, Self.text(of: $0.arguments), "\($0.failureCount)", $0.lastError ?? "-"]
+        [
+          Self.name($0.method, $0.timer), Self.text(of: $0.arguments), "\($0.failureCount)",
+          $0.lastError ?? "-",
+        ]
       },
       TextTable.lines(["SET ASIDE", "METHOD", "ARGUMENTS", "REASON"], numeric: [], found.setAside) {
-        [hasIDs ? $0.id : "-", $0.method, Self.text(of: $0.arguments), $0.reason]
+        [
+          hasIDs ? $0.id : "-", Self.name($0.method, $0.timer), Self.text(of: $0.arguments),
+          $0.reason,
+        ]
       },
     ]
     return sections.filter { !$0.isEmpty }.joined(separator: [""]).joined(separator: "\n")
+  }
+
+  private static func name(_ method: String, _ timer: String?) -> String {
+    method + (timer.map { " of the timer \($0.debugDescription)" } ?? "")
   }
 
   private static func text(of date: Date) -> String {

@@ -21,36 +21,17 @@ struct AppConnection: ParsableArguments {
   ///
   /// - Parameter timeout: For connecting, and for each request.
   func open(_ connect: String, timeout: Duration = .seconds(10)) async throws -> ClientLink? {
-    try await open(connect) { app, addresses, tls, logger throws(ReplicationError) in
-      try await ClientLink(
-        cluster: app, addresses: addresses, tls: tls, timeout: timeout, logger: logger)
-    }
-  }
-
-  /// Like `open`, as a client of the app's actors.
-  func openActors(_ connect: String) async throws -> ActorCluster? {
-    var options = ActorOptions()
-    options.callTimeout = .seconds(10)
-    return try await open(connect) { app, addresses, tls, logger throws(ReplicationError) in
-      try await ActorCluster.connect(
-        cluster: app, to: addresses, actors: [], options: options, tls: tls, logger: logger)
-    }
-  }
-
-  private func open<Link>(
-    _ connect: String,
-    _ make: (String, [String], TLS?, Logger) async throws(ReplicationError) -> Link
-  ) async throws -> Link? {
     guard let app else { return nil }
     guard (1...255).contains(app.utf8.count) else {
       throw ValidationError("--app: a cluster name has 1 to 255 bytes")
     }
-    let addresses = connect.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+    let addresses = Self.addresses(in: connect)
     for address in addresses { try ReplicationError.check(address: address, field: "--connect") }
     let tls = try environmentCertificates()
     do {
-      return try await make(
-        app, addresses, tls, Logger(label: "cyclades") { _ in SwiftLogNoOpLogHandler() })
+      return try await ClientLink(
+        cluster: app, addresses: addresses, tls: tls, timeout: timeout,
+        logger: Self.logger)
     } catch let error where error.code == .badConfiguration {
       throw CommandFailure(error.message)
     } catch {
@@ -60,5 +41,23 @@ struct AppConnection: ParsableArguments {
           + "to a certificate that the nodes accept. If theirs lack the host of --connect, set "
           + "CYCLADES_TLS_SERVER_NAME")
     }
+  }
+
+  /// Like `open`, as a client of the app's actors.
+  func openActors(_ connect: String) async throws -> ActorCluster? {
+    // First, because its errors name the command's options.
+    guard let app, let link = try await open(connect) else { return nil }
+    await link.close()
+    var options = ActorOptions()
+    options.callTimeout = .seconds(10)
+    return try await ActorCluster.connect(
+      cluster: app, to: Self.addresses(in: connect), actors: [], options: options,
+      tls: environmentCertificates(), logger: Self.logger)
+  }
+
+  private static let logger = Logger(label: "cyclades") { _ in SwiftLogNoOpLogHandler() }
+
+  private static func addresses(in connect: String) -> [String] {
+    connect.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
   }
 }

@@ -85,7 +85,10 @@ extension AppStatus.Actors {
     let counts = countByType.sorted { $0.key < $1.key }
     let types = TextTable.lines(["TYPE", "ACTORS", "OUTDATED"], numeric: [1, 2], counts) {
       let outdated = releaseCheck?.outdatedByType?[$0.key] ?? 0
-      return [$0.key, $0.value.grouped, isCounted ? outdated.grouped : "-"]
+      return [
+        $0.key, $0.value.grouped,
+        isCounted ? outdated.grouped : releaseCheck == nil ? "-" : "counting",
+      ]
     }
     let setAside = TextTable.lines(
       ["SET ASIDE", "ACTOR", "METHOD", "REASON"], numeric: [], setAside

@@ -1,6 +1,7 @@
 import CycladesActorJobs
 import CycladesActors
 import Foundation
+import Logging
 import Testing
 
 @testable import CycladesActorsTests
@@ -243,7 +244,23 @@ struct WaitingPostings: JoinJob {
     await expectError(.timeout, naming: "shard ") {
       try await new.states(of: SecondLedger.self).contains { _ in true }
     }
+    await expectError(.timeout, naming: "shard ") {
+      try await new.snapshot(of: [SecondLedger.self])
+    }
     await new.stop()
+  }
+
+  @Test func aClientOfALaterReleaseFinishesNoMigration() async throws {
+    try await storeFirstRelease()
+    nodes.options.appVersion = 1
+    let cluster = try await start([FirstLedger.self])[0]
+    try await waitUntil { cluster.isReady }
+    nodes.options.callTimeout = .seconds(3)
+    let client = try await nodes.connect([SecondLedger.self])
+    await expectError(.timeout, naming: "another release") {
+      try await client.finishMigration(of: SecondLedger.self)
+    }
+    for cluster in [client, cluster] { await cluster.stop() }
   }
 
   @Test func aDamagedBackupIsNeverAPart() async throws {
@@ -258,6 +275,21 @@ struct WaitingPostings: JoinJob {
         reading: .rows(of: SecondLedger.self) { key, _ in [key == "7" ? -1 : 1] })
     }
     #expect(refused?.description.contains(#"Ledger("7")"#) == true)
+
+    try FileManager.default.copyItem(atPath: folder, toPath: folder + "-2")
+    var jobs = JobRegistry()
+    jobs.register(LedgerTotals.self, reading: .states(of: SecondLedger.self))
+    for (inputs, cause) in [
+      ([folder, folder + "-2"], "twice"), ([folder, folder], "twice"),
+      ([folder + "/shard-00001"], "whole folder"),
+    ] {
+      let job = JobConfiguration(
+        job: LedgerTotals.name, inputs: inputs, output: nodes.folder + "/output")
+      let error = #expect(throws: MapReduceError.self) {
+        try MapReduce.run(job, jobs: jobs, logger: Logger(label: "test"))
+      }
+      #expect(error?.description.contains(cause) == true)
+    }
 
     let file = URL(filePath: folder + "/shard-00003")
     var bytes = try Data(contentsOf: file)

@@ -184,6 +184,32 @@ func expectError(
     }
   }
 
+  @Test func anEditUnderAKeyIsRepeatable() async throws {
+    try await withTenants { _, cluster in
+      try await cluster.tenant("a").post([1])
+      let seen = try await cluster.inspect(Tenant.self, "a")
+      for _ in 0..<2 {
+        try await cluster.withIdempotencyKey("ticket") {
+          try await cluster.edit(Tenant.self, "a", ifUnchangedSince: seen) { $0.postings.append(2) }
+        }
+      }
+      #expect(
+        try await cluster.inspect(Tenant.self, "a").map { Array($0.state.postings) } == [1, 2])
+    }
+  }
+
+  @Test func anEditEndsTheWaitOfAFailedMessage() async throws {
+    try await withTenants { memory, cluster in
+      try await cluster.actor(Courier.self, "a").order(succeedingAt: 2)
+      await memory.settle()
+      try await cluster.edit(
+        Courier.self, "a", ifUnchangedSince: cluster.inspect(Courier.self, "a")
+      ) { $0 = [0] }
+      await memory.settle()
+      #expect(try await cluster.inspect(Courier.self, "a")?.state == [0, 2])
+    }
+  }
+
   @Test func onlyAFailingMessageIsSetAsideByHand() async throws {
     try await withTenants { memory, cluster in
       try await cluster.tenant("a").set(email: nil, plan: .free, isFrozen: true)

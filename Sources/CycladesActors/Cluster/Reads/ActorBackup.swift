@@ -47,8 +47,8 @@ public final class ActorBackup: ActorSource {
     progress: (@Sendable (BackupProgress) -> Void)? = nil
   ) async throws(ReplicationError) {
     let (types, copy) = (try ActorTypes(actors), try TemporaryCopy())
-    let made = try await ActorCluster.makeBackup(
-      from: archive, at: time, to: copy.path, progress: progress)
+    let made = try await ActorCluster.replay(
+      archive, through: time, to: copy.path, failingAs: "the archive was not read", progress)
     try await self.init(copy.path, types, copy: copy, time: made)
   }
 
@@ -72,8 +72,8 @@ public final class ActorBackup: ActorSource {
     Actor
   > {
     ActorScan(source: self, keyPrefix: keyPrefix) { [self] in
-      let reader = try StateReader<Actor>(in: offline)
       try backup.check(has: Actor.typeName)
+      let reader = try StateReader<Actor>(in: offline)
       return (reader, BackupPages(of: self, .init(type: Actor.typeName, keyPrefix: keyPrefix)))
     }
   }
@@ -111,6 +111,12 @@ extension ActorCluster: ActorSource {
           state, types: names, appVersion: options.appVersion, time: 0, to: copy.path)
       }
       return try await ActorBackup(copy.path, types, copy: copy, time: now)
+    }
+    // A backup would try for three times `callTimeout`, and a client would not learn the shard.
+    try await withThrowingDiscardingTaskGroup { group in
+      for shard in 0..<options.shards {
+        group.addTask { let _: Bool = try await self.read(.probe, of: shard) }
+      }
     }
     coordinator.types = names
     try await coordinator.backUp(to: copy.path, reporting: nil)

@@ -45,7 +45,7 @@ extension ActorCluster {
       let isSilent = error.code == .timeout && client?.link.isOutdated != true
       throw ActorError(
         error.code, error.actor, .notDone,
-        isSilent ? "no leader has answered within `callTimeout`" : error.message)
+        isSilent ? "no leader has answered within \(options.callTimeout)" : error.message)
     }
   }
 }

@@ -3,7 +3,7 @@ import CycladesState
 import FoundationEssentials
 
 /// One actor as it was committed at one instant, from ``ActorCluster/inspect(_:_:)``.
-public struct ActorInspection<Actor: DurableActor>: Sendable {
+public struct ActorInspection<Actor: DurableActor>: Sendable, CustomStringConvertible {
   /// Its state, migrated. That is the initial one unless it ``isStored``.
   public let state: Actor.State
   let found: StoredActor
@@ -16,6 +16,12 @@ public struct ActorInspection<Actor: DurableActor>: Sendable {
   public var mailbox: [ActorMessage] { found.mailbox }
   /// Its messages that no longer run by themselves, oldest first.
   public var setAside: [SetAsideMessage] { found.setAside }
+
+  /// One line with the actor, its state, and the names of its timers and of its messages' methods.
+  public var description: String {
+    "\(found.actor): \(state); timers \(timers.map(\.name)), mailbox \(mailbox.map(\.method)), "
+      + "set aside \(setAside.map(\.method))"
+  }
 }
 
 /// An actor as a cluster or a backup has it, without the app's types.

@@ -39,6 +39,11 @@ package struct StateReader<Actor: DurableActor>: Sendable {
     }
   }
 
+  nonisolated(nonsending) func isOutdated(_ stored: StoredState, key: String) async throws -> Bool {
+    let (state, loader) = try await load(stored, key: key)
+    return loader.hasEarlierForm(of: state, shared.codec)
+  }
+
   /// Takes the first states of a page, as far as they need neither defaults nor collections.
   func decodeCurrent(
     from page: inout StatePages.Page.SubSequence,

@@ -9,7 +9,7 @@ extension ActorCluster {
   /// ```
   ///
   /// Indexes, unique values and watchers follow as they do after a method, and the actor's leader logs the edit.
-  /// Its timers and messages stay as they are.
+  /// Its timers and messages stay, and those that have failed are retried at once.
   ///
   /// - Parameters:
   ///   - type: The type of the actor.
@@ -42,13 +42,14 @@ extension ActorCluster {
     if let made, made.bytes.count > bytesMax {
       throw ActorError(
         .tooLarge, actor, .notDone,
-        "the edit changes \(made.bytes.count) bytes, above 8 MiB; make several, after `finishMigration`"
+        "the edit changes \(made.bytes.count) bytes, above 8 MiB; make several smaller ones. A pending "
+          + "migration counts too"
       )
     }
     let edit = Repair.edit(
       digest: found.state?.digest, appVersion: rules.appVersion, change: made?.bytes,
       isDelta: made?.isDelta == true)
-    _ = try await call(actor, edit.invocation(), nil, takesKey: false)
+    _ = try await call(actor, edit.invocation(), nil)
   }
 
   /// Sets aside the oldest of an actor's messages that has failed, so that those behind it run.
@@ -60,7 +61,7 @@ extension ActorCluster {
     of type: Actor.Type, _ key: String
   ) async throws -> Bool {
     let actor = StateReader<Actor>.address(key)
-    return try await call(actor, Repair.setAsideFirstMessage.invocation(), nil, takesKey: false)
+    return try await call(actor, Repair.setAsideFirstMessage.invocation(), nil)
       .decoded()
   }
 }

@@ -25,8 +25,8 @@ extension ActorCluster {
   ///   - type: As the nodes' release has it.
   ///   - progress: Called after each page of states.
   /// - Returns: The number of states that it has stored.
-  /// - Throws: `timeout` if ``ActorOptions/appVersion`` does not come into force within `callTimeout`, because the
-  ///   previous release could not read the states; or the error of an actor that cannot be migrated.
+  /// - Throws: `timeout` if the rollout of this release is not complete within `callTimeout`, because the previous
+  ///   one could not read the states; or the error of an actor that cannot be migrated.
   @discardableResult public func finishMigration<Actor: DurableActor>(
     of type: Actor.Type, progress: (@Sendable (MigrationProgress) -> Void)? = nil
   ) async throws -> Int {
@@ -39,11 +39,10 @@ extension ActorCluster {
       var pages = ClusterPages(of: Actor.typeName, keyPrefix: "", in: self)
       while let page = try await pages.next() {
         var keys: [String] = []
-        for (key, stored) in page {
-          let (state, loader) = try await reader.load(stored, key: key)
-          if loader.hasEarlierForm(of: state, reader.shared.codec) { keys.append(key) }
+        for (key, stored) in page where try await reader.isOutdated(stored, key: key) {
+          keys.append(key)
         }
-        done.migratedCount += try await migrate(keys.map(StateReader<Actor>.address))
+        done.migratedCount += try await migrate(keys, reader)
         done.checkedCount += page.count
         progress?(done)
       }
@@ -56,33 +55,61 @@ extension ActorCluster {
     )
   }
 
-  private func migrate(_ actors: [ActorAddress]) async throws -> Int {
-    try await withThrowingTaskGroup(of: Bool.self) { group in
-      var count = 0
-      for (index, actor) in actors.enumerated() {
-        if index >= Self.migrationsInFlightMax, try await group.next() == true { count += 1 }
-        group.addTask { try await self.migrate(actor) }
+  /// Returns how many it has stored.
+  private func migrate<Actor>(_ keys: [String], _ reader: StateReader<Actor>) async throws -> Int {
+    var (count, refused) = (0, [String]())
+    try await withThrowingTaskGroup(of: (key: String, isStored: Bool?).self) { group in
+      func take(_ outcome: (key: String, isStored: Bool?)) {
+        if outcome.isStored == nil { refused.append(outcome.key) }
+        if outcome.isStored == true { count += 1 }
       }
-      for try await isStored in group where isStored { count += 1 }
-      return count
+      for (index, key) in keys.enumerated() {
+        if index >= Self.migrationsInFlightMax, let outcome = try await group.next() {
+          take(outcome)
+        }
+        group.addTask { (key, try await self.migrate(key, reader)) }
+      }
+      for try await outcome in group { take(outcome) }
+    }
+    guard let first = refused.first else { return count }
+    var waited = Duration.zero
+    while true {
+      if let isStored = try await migrate(first, reader) {
+        return try await count + (isStored ? 1 : 0) + migrate(Array(refused.dropFirst()), reader)
+      }
+      if waited >= options.callTimeout, try await !isAppVersionAboutToRise() {
+        throw ActorError(
+          .timeout, StateReader<Actor>.address(first), .notDone,
+          "its leader keeps the earlier form, because it runs another release or the app version has not risen. "
+            + "Finish the rollout, or mend what the status reports")
+      }
+      await tasks.sleep(.milliseconds(250))
+      waited += .milliseconds(250)
+      try Task.checkCancellation()
     }
   }
 
-  private func migrate(_ actor: ActorAddress) async throws -> Bool {
-    let (invocation, pause) = (
-      try Repair.migrate(appVersion: options.appVersion).invocation(), Duration.milliseconds(200)
-    )
-    for _ in 0...Int(options.callTimeout / pause) {
-      let outcome: Repair.Migration = try await call(actor, invocation, nil, takesKey: false)
-        .decoded()
-      if outcome != .awaitsAppVersion { return outcome == .stored }
-      await tasks.sleep(pause)
-      try Task.checkCancellation()
+  /// Whether it has stored the state; `nil` if that keeps its earlier form for now.
+  private func migrate<Actor>(_ key: String, _ reader: StateReader<Actor>) async throws -> Bool? {
+    let invocation = try Repair.migrate(appVersion: options.appVersion).invocation()
+    let outcome: Repair.Migration = try await call(
+      StateReader<Actor>.address(key), invocation, nil, takesKey: false
+    ).decoded()
+    guard outcome == .unchanged else { return outcome == .stored ? true : nil }
+    // Either a call has migrated it meanwhile, or the leader's release finds nothing to migrate.
+    guard let stored = try await storedActor(type: Actor.typeName, key: key)?.state else {
+      return false
     }
-    throw ActorError(
-      .timeout, actor, .notDone,
-      "the app version has not risen, so the previous release must still be able to read it. Finish the rollout"
-    )
+    return try await reader.isOutdated(stored, key: key) ? nil : false
+  }
+
+  /// Whether all nodes run a later release, and have found nothing wrong while they check the stored actors.
+  private func isAppVersionAboutToRise() async throws -> Bool {
+    let status = try await status()
+    guard let version = status.appVersion, status.actors?.releaseCheck?.isClean == true else {
+      return false
+    }
+    return status.nodes.allSatisfy { $0.appVersion ?? 0 > version }
   }
 
   /// Has every replica count its outdated states again, and waits for the status to show that.

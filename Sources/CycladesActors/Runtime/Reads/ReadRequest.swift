@@ -17,6 +17,8 @@ enum ReadRequest: Codable {
   case states(IndexRequest, countMax: Int)
   /// Gives an `IndexRequest.Page` with a count in place of its rows.
   case count(IndexRequest)
+  /// Gives `true` once the shard has a leader with a quorum.
+  case probe
   /// See `NodeMessage.recount`. Gives `true`.
   case recount(UInt64)
   case part(token: UInt64, offset: Int)

@@ -59,6 +59,10 @@ final class ShardReads {
           rows: [], rest: page.rest, shards: page.shards, count: page.rows.count)
         answer(try? SmallBytes(ReadAnswer.encode(counted)))
       }
+    case .probe:
+      runtime.confirmRead(of: shard) {
+        answer($0 == nil ? nil : try? SmallBytes(ReadAnswer.encode(true)))
+      }
     case .recount(let number):
       for node in runtime.access.usesLatestFormats ? runtime.access.reachableNodes : [] {
         runtime.send(.recount(number), about: shard, to: node)

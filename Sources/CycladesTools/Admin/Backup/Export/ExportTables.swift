@@ -72,6 +72,8 @@ final class ExportTables {
 
   /// Jobs skip a name that begins with `_` or a dot. Types may share a file, because rows name them.
   private static func file(ofType type: String) -> String {
+    // The claims of unique indexes are no actors of the app.
+    if type == "#unique" { return "_unique.jsonl" }
     let letters = type.unicodeScalars.prefix(60).enumerated().map { index, scalar in
       let isKept =
         scalar.properties.isAlphabetic || ("0"..."9").contains(scalar)
