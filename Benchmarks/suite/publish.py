@@ -139,7 +139,7 @@ def _queries(run: Run) -> str:
 def _reads(run: Run) -> str:
     costs = _select(run, "reads", CPU_SECONDS, SECONDS)
     rows = [[f.workload, f.metric, _cell(f)] for f in _select(run, "reads") if f not in costs]
-    table = _by_metric(costs, lambda figure: f"{figure.workload.capitalize()}: {figure.system}")
+    table = tables.markdown(_grid("", costs, lambda f: f"{f.workload.capitalize()}: {f.system}", lambda f: _heading(f.metric)))
     return f"{table}\n{tables.markdown([['Actors', 'What', 'Measured'], *rows])}"
 
 

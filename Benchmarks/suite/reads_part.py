@@ -27,7 +27,7 @@ RESIDENT = "peak resident MiB of a node"
 BOUNDS = {SCAN_RATIO: 0.2, PAGE_RATIO: 1.5, SCAN_P99: 2, JOB_P99: 2, RESIDENT: 2 * BUDGET_MIB}
 
 # The result, the CPU time and the wall time.
-Turn = tuple[int, float, float]
+Turn = tuple[float, float, float]
 
 
 class _Invoices(PostgreSQL):
@@ -42,7 +42,7 @@ class _Invoices(PostgreSQL):
         )
         self._sql.ask("ALTER TABLE invoices ADD PRIMARY KEY (key); VACUUM ANALYZE invoices; CHECKPOINT; SELECT 1;")
 
-    def _turn(self, work: Callable[[], int]) -> Turn:
+    def _turn(self, work: Callable[[], float]) -> Turn:
         cpu, start = usage(self._roots)[0], time.monotonic()
         result, seconds = work(), time.monotonic() - start
         return result, usage(self._roots)[0] - cpu, seconds
@@ -59,7 +59,7 @@ class _Invoices(PostgreSQL):
 
 def _turn(cluster: Cluster, *words: object) -> Turn:
     cpu, start = cluster.total(cpu_seconds), time.monotonic()
-    result, seconds = int(cluster.ask(*words)["sum"]), time.monotonic() - start
+    result, seconds = cluster.ask(*words)["sum"], time.monotonic() - start
     return result, cluster.total(cpu_seconds) - cpu, seconds
 
 
@@ -101,9 +101,9 @@ def invoices(setup: Setup) -> list[Figure]:
         for (workload, system), own in turns.items()
         for index, metric in ((1, CPU_SECONDS), (2, SECONDS))
     ]
-    for name, ours, base in ((SCAN_RATIO, SCAN, CALLS), (PAGE_RATIO, STATE_PAGES, KEY_PAGES)):
+    for title, ours, base in ((SCAN_RATIO, SCAN, CALLS), (PAGE_RATIO, STATE_PAGES, KEY_PAGES)):
         ratios = [a[1] / b[1] for a, b in zip(turns[ours, OURS], turns[base, OURS], strict=True)]
-        figures.append(summary(PART, f"{INVOICES:,} states of 200 bytes", OURS, name, ratios))
+        figures.append(summary(PART, f"{INVOICES:,} states of 200 bytes", OURS, title, ratios))
     return figures
 
 

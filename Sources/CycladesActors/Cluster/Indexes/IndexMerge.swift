@@ -10,7 +10,7 @@ struct IndexMerge: Sendable {
   /// What the shards send of the rows.
   enum Content {
     case keys
-    /// With so many in the first page of each leader.
+    /// Of which so many are wanted from all leaders together.
     case states(countMax: Int)
     case count
   }
@@ -198,7 +198,11 @@ struct IndexMerge: Sendable {
       let call = Request(actor: .shard(shard), invocation: try request.invocation())
       return (try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true), [])
     case .count: return (try await cluster.read(.count(request), of: shard), [])
-    case .states(let countMax):
+    case .states(let wanted):
+      // Each state may cost a read. The leader's share and two standard deviations seldom need a second page.
+      let share = Double(request.shards?.shards.count ?? 1) / Double(cluster.options.shards)
+      let mean = Double(wanted) * share
+      let countMax = min(wanted, Int(mean + 2 * (mean * (1 - share)).squareRoot()) + 1)
       var states: [StoredState] = []
       let header: IndexRequest.Page = try await cluster.read(
         .states(request, countMax: countMax), of: shard
