@@ -4,11 +4,23 @@ import CycladesState
 /// Finds a page of an index and the states of its actors. Each state comes from the copy of its shard in which
 /// its row was found, so that it has the value of that row.
 final class IndexedStateLookup {
+  /// A class, because copying a shard's value retains dozens of objects.
+  private final class Copy {
+    let state: ActorShard
+    /// The last row that it gave.
+    let last: [UInt8]
+
+    init(_ state: ActorShard, last: [UInt8]) {
+      self.state = state
+      self.last = last
+    }
+  }
+
   private let query: IndexRequest
   private let countMax: Int
   private let runtime: ActorRuntime
-  /// In the order of the searches, each with the last row that it gave.
-  private var copies: [(shard: UInt32, state: ActorShard, last: [UInt8])] = []
+  /// In the order of the searches.
+  private var copies: [(shard: UInt32, copy: Copy)] = []
   private var page = IndexRequest.Page(rows: [])
   private var states: [StoredState] = []
   private var byteCount = 0
@@ -24,7 +36,7 @@ final class IndexedStateLookup {
     _ done: @escaping (IndexRequest.Page, [StoredState]) -> Void
   ) {
     query.serve(in: shard, runtime, failed: failed) { [self] shard, state, last in
-      copies.append((shard, state, last))
+      copies.append((shard, Copy(state, last: last)))
     } done: { [self] found in
       page = found
       readStates(failed: failed, done)
@@ -42,10 +54,10 @@ final class IndexedStateLookup {
       let actor = ActorAddress(
         type: query.type?.text ?? "", key: String(decoding: key, as: UTF8.self))
       let (shard, name) = (runtime.shard(of: actor), Reply.bytes(actor.append))
-      let copy = copies.firstIndex {
-        $0.shard == shard && !query.range.reaches($0.last, before: row)
+      let found = copies.first {
+        $0.shard == shard && !query.range.reaches($0.copy.last, before: row)
       }
-      switch copy.map({ copies[$0].state.locate(name.rawSpan) }) ?? .memory(nil) {
+      switch found?.copy.state.locate(name.rawSpan) ?? .memory(nil) {
       case .memory(let state): add(state)
       case .runs(let lookup):
         var (isInline, isRead) = (true, false)
