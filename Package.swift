@@ -553,8 +553,9 @@ if extras.contains("medium-tests") {
     medium(
       "Command",
       [
-        "CycladesCommand", "CycladesPaxos", "CycladesServer", "CycladesSupport", "CycladesTools",
-        "CycladesTransport", arguments, logging,
+        "CycladesActors", "CycladesCommand", "CycladesOperations", "CycladesPaxos",
+        "CycladesServer",
+        "CycladesSupport", "CycladesTools", "CycladesTransport", arguments, logging,
       ]),
     medium(
       "MapReduce",

@@ -1,9 +1,9 @@
 import CycladesActorJobs
-import CycladesActors
 import Foundation
 import Logging
 import Testing
 
+@testable import CycladesActors
 @testable import CycladesActorsTests
 
 distributed actor FirstLedger: DurableActor {
@@ -261,6 +261,21 @@ struct WaitingPostings: JoinJob {
       try await client.finishMigration(of: SecondLedger.self)
     }
     for cluster in [client, cluster] { await cluster.stop() }
+  }
+
+  @Test func aSlowScanLosesItsCursorAndGoesOn() async throws {
+    try await storeFirstRelease()
+    let cluster = try await start([SecondLedger.self])[0]
+    var scan = cluster.states(of: SecondLedger.self).makeAsyncIterator()
+    var keys: [String] = []
+    func holdsNothing() async -> Bool {
+      await cluster.runtimes[0].call { $0.reads.isEmpty } == true
+    }
+    while await holdsNothing() { keys.append(try #require(try await scan.next()).key) }
+    try await waitUntil(holdsNothing)
+    while let (key, _) = try await scan.next() { keys.append(key) }
+    #expect(keys.compactMap { Int($0) }.sorted() == Array(counts.indices))
+    await cluster.stop()
   }
 
   @Test func aDamagedBackupIsNeverAPart() async throws {
