@@ -1,11 +1,13 @@
 // An open-loop load generator for the Redis protocol.
 //
-//   store-latency PORT COMMANDS_PER_SECOND COUNT REQUEST
+//   store-latency PORT COMMANDS_PER_SECOND COUNT REQUEST [SLOW_MICROSECONDS]
 //
 // Sends REQUEST at a fixed rate over 50 connections, whether or not earlier ones were answered, and
 // prints p50, p99 and p99.9 in microseconds. A latency counts from when its command was due, so a
 // stall shows in every command that it delays (no coordinated omission). __rand_int__ in the request
 // becomes a number below 100,000. Replies are simple strings, or bulk strings without a newline.
+// With SLOW_MICROSECONDS, standard error lists each slower command: when it was due, on the clock of
+// `perf record -k CLOCK_MONOTONIC`, and its latency.
 
 #define _GNU_SOURCE
 #include <err.h>
@@ -59,7 +61,8 @@ static void receive(connection *c, int64_t sent) {
     }
     if (c->lines_left == 0) c->lines_left = bytes[i] == '$' ? 2 : 1;
     if (bytes[i] != '\n' || --c->lines_left > 0) continue;
-    latencies[answered++] = time - due(c->awaited);
+    latencies[c->awaited] = time - due(c->awaited);
+    answered++;
     c->awaited += CONNECTIONS;
   }
 }
@@ -70,8 +73,8 @@ static int ascending(const void *left, const void *right) {
 }
 
 int main(int argc, char **argv) {
-  const int64_t count = argc == 5 ? atoll(argv[3]) : 0;
-  if (count < 1 || (rate = atoll(argv[2])) < 1) errx(64, "usage: PORT RATE COUNT REQUEST");
+  const int64_t count = argc == 5 || argc == 6 ? atoll(argv[3]) : 0;
+  if (count < 1 || (rate = atoll(argv[2])) < 1) errx(64, "usage: PORT RATE COUNT REQUEST [SLOW]");
   char *request = argv[4], *digits = strstr(request, "__rand_int__");
   const ssize_t length = (ssize_t)strlen(request);
   if (!(latencies = calloc((size_t)count, sizeof *latencies))) err(1, "calloc");
@@ -97,6 +100,11 @@ int main(int argc, char **argv) {
     struct epoll_event events[CONNECTIONS];
     for (int i = epoll_wait(poller.fd, events, CONNECTIONS, 0); i-- > 0;) {
       receive(events[i].data.ptr, sent);
+    }
+  }
+  for (int64_t i = 0; argc == 6 && i < count; i++) {
+    if (latencies[i] > atoll(argv[5]) * 1000) {
+      fprintf(stderr, "%.6f %.0f\n", due(i) / 1e9, latencies[i] / 1e3);
     }
   }
   qsort(latencies, (size_t)count, sizeof *latencies, ascending);

@@ -17,6 +17,9 @@
 struct AdaptiveBatching {
   /// The longest delay after a write, in nanoseconds.
   private static let delayMax: UInt64 = 2_000_000
+  /// How long to wait for each command of a wave, in nanoseconds. Clients that react to their replies return
+  /// about twice as fast. Without this bound, a trial would hold independent clients for all of `delayMax`.
+  private static let delayPerCommand: UInt64 = 20_000
   /// The length of a trial, in nanoseconds: about ten writes of a common disk.
   private static let trialLength: UInt64 = 20_000_000
   /// Trials in a comparison, half for each mode. The lower bound applies when one mode wins by
@@ -74,7 +77,10 @@ struct AdaptiveBatching {
   ///   deadline, because a node writes constantly for groups that others lead.
   mutating func deadline(at now: UInt64, idleSince: UInt64) -> UInt64? {
     guard isDelaying && batched > 0 && isWaveOutstanding else { return nil }
-    let due = batchDeadline ?? idleSince &+ Self.delayMax
+    // Behind a slow disk, even a few clients are worth a part of a write.
+    let lastWrite = idleSince > dispatchedAt ? idleSince - dispatchedAt : 0
+    let delay = UInt64(wave) * Self.delayPerCommand + lastWrite / 4
+    let due = batchDeadline ?? min(now &+ delay, idleSince &+ Self.delayMax)
     batchDeadline = due
     return now < due ? due : nil
   }

@@ -21,7 +21,7 @@ struct LogLocation {
 /// A promise counts as durable only when the `Superblock` holds it too.
 ///
 /// Overwriting costs half as much as appending, because no metadata has to be synced. So a segment
-/// reuses the file of an obsolete one, or else overwrites zeros that are written ahead of the head.
+/// reuses the file of an obsolete one, or else overwrites zeros that a quiet log writes ahead of the head.
 ///
 /// A failed write cannot be retried, but a failed allocation can. So blocks are allocated before they
 /// are written, and a full disk only delays the records, like a stalled one.
@@ -48,6 +48,9 @@ final class Log: FileCompletion {
   private static let zeroChunk = 1 << 20
   /// For writes of this size, writing zeros first costs more than the metadata that it saves.
   private static let appendedBytesMin = 192 << 10
+  /// Zeros delay the writes beside them by milliseconds, so they follow only a pause of this many nanoseconds.
+  /// A busier log soon reuses its segments.
+  private static let zeroingPauseMin: UInt64 = 10_000_000
   /// Batching stops waiting for a write that takes longer than this, in nanoseconds.
   private static let batchWaitMax: UInt64 = 2_000_000
 
@@ -241,7 +244,9 @@ final class Log: FileCompletion {
     head += byteCount
     preparedThrough = max(preparedThrough, head)
     typicalWriteBytes += (min(byteCount, Log.zeroChunk) - typicalWriteBytes) / 16
-    if typicalWriteBytes < Log.appendedBytesMin { zeroAhead(segment) }
+    if typicalWriteBytes < Log.appendedBytesMin, writingSince &- idleSince >= Log.zeroingPauseMin {
+      zeroAhead(segment)
+    }
     if hasPendingPromise {
       hasPendingPromise = false
       superblockPending = true

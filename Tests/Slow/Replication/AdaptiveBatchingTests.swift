@@ -98,7 +98,7 @@ struct AdaptiveBatchingTests {
     batching.noteCommand()
     let writesEnded = stride(from: start, to: start + 1_000_000_000, by: 500_000)
     let waited = writesEnded.prefix { batching.deadline(at: $0, idleSince: $0) != nil }
-    #expect(waited.count == 4)
+    #expect(waited.count == 3)
   }
 
   @Test("after a pause the better way is not looked for again, unless the load is another one")
@@ -116,6 +116,30 @@ struct AdaptiveBatchingTests {
     }
     #expect(ways(ofClients: 50) == [true, true, true, true])
     #expect(ways(ofClients: 500) == [true, false, true, false])
+  }
+
+  @Test(
+    "trials hold up independent clients only briefly, also after a stall", arguments: [100, 500])
+  func openLoop(interval: Int) {
+    var batching = AdaptiveBatching()
+    var (waiting, waits) = ([Int](), [Int]())
+    var (idleAt, writes) = (0, 0)
+    // In microseconds. A write takes 200, and one in a thousand 2,000.
+    for now in 1...3_000_000 {
+      if now.isMultiple(of: interval) {
+        batching.noteCommand()
+        waiting.append(now)
+      }
+      guard now >= idleAt, !waiting.isEmpty,
+        batching.deadline(at: UInt64(now) * 1000, idleSince: UInt64(idleAt) * 1000) == nil
+      else { continue }
+      batching.noteDispatch(at: UInt64(now) * 1000)
+      writes += 1
+      waits += waiting.map { now - max($0, idleAt) }
+      waiting = []
+      idleAt = now + (writes.isMultiple(of: 1000) ? 2000 : 200)
+    }
+    #expect(waits.sorted()[waits.count * 99 / 100] <= 200)
   }
 
   @Test("who is alone never waits")
