@@ -90,6 +90,32 @@ struct LargeValueTests {
     #expect(try decoded(bytes, as: [String: Plain.Point].self, dropping: ["z"]).count == 100)
   }
 
+  @Test func longListsOfNumbersInARecordSurviveAndKeepTheirErrors() throws {
+    struct Lists<Number: Codable & Equatable & Sendable>: Codable, Equatable {
+      var numbers: [Number]
+      var byName = Dictionary(uniqueKeysWithValues: (0..<100).map { ("k\($0)", $0) })
+      var tags = ["a", "", "é"]
+    }
+    // Varints of every length, of which the longest are not skipped in bulk.
+    let integers = (0..<64).flatMap { [1 << $0, -1 << $0, (1 << $0) &- 1] }
+    let lists = Lists(numbers: integers)
+    #expect(try decoded(encoded(lists), as: Lists<Int>.self) == lists)
+    let doubles = Lists(numbers: integers.map { Double($0) / 3 })
+    #expect(try decoded(encoded(doubles), as: Lists<Double>.self) == doubles)
+
+    let small = try encoded(Lists(numbers: Array(0..<200)))
+    #expect(try decoded(small, as: Lists<Double>.self).numbers[199] == 199)
+    #expect(
+      thrown(StateCodingError.self) { try decoded(small, as: Lists<Int8>.self) }?.field
+        == "numbers[128]")
+    let whole = try encoded(lists)
+    for count in stride(from: 0, to: whole.count, by: 3) {
+      #expect(throws: StateCodingError.self) {
+        try decoded(Array(whole[..<count]), as: Lists<Int>.self)
+      }
+    }
+  }
+
   @Test func aLargeValueLeavesInSmallParts() throws {
     let text = String(repeating: "x", count: 1000)
     let value = Dictionary(

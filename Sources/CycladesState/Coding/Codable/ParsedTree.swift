@@ -135,11 +135,29 @@ struct ParsedTree {
     guard count > Format.treeElementsMax else { return try addChildren(of: node, depth: depth) }
     nodes[node].isCollapsed = true
     var cursor = children(of: node)
-    for _ in 0..<count {
+    if !cursor.isRecord { input.withBytes { Self.skipNumbers(in: $0, &cursor, count: count) } }
+    for _ in cursor.position..<count {
       try appendChild(&cursor, depth: depth + 1)
       nodes.truncate(to: first)
     }
     return cursor.offset
+  }
+
+  /// Moves over the numbers at the start of a list. It leaves long varints and errors to `parse`.
+  private static func skipNumbers(in bytes: RawSpan, _ cursor: inout Cursor, count: Int) {
+    while cursor.position < count, let tag = bytes.byte(at: cursor.offset).flatMap(Format.Tag.init),
+      let word = bytes.littleEndianInteger(at: cursor.offset + 1, as: UInt64.self)
+    {
+      let lastBytes = ~word & 0x8080_8080_8080_8080
+      switch tag {
+      case .double: cursor.offset += 9
+      case .unsigned where lastBytes != 0, .negative where lastBytes != 0:
+        cursor.offset += 2 + lastBytes.trailingZeroBitCount / 8
+      case .unsigned where bytes.byte(at: cursor.offset + 9) ?? .max < 0x80: cursor.offset += 10
+      default: return
+      }
+      cursor.position += 1
+    }
   }
 
   @inline(__always)
@@ -253,15 +271,17 @@ struct ParsedTree {
     return true
   }
 
-  /// The encoding of a node, which is parsed again to find its end.
-  func bytes(of node: Int) throws(StateCodingError) -> [UInt8] {
+  /// Where the encoding of a node is. It is parsed again to find its end.
+  func range(of node: Int) throws(StateCodingError) -> Range<Int> {
     let spare = nodes.count
     defer { nodes.truncate(to: spare) }
     nodes.append(Node(parent: -1))
     var end = nodes[node].start
     try parse(spare, &end, depth: 0)
-    return input.array(nodes[node].start..<end)
+    return nodes[node].start..<end
   }
+
+  func bytes(of node: Int) throws(StateCodingError) -> [UInt8] { input.array(try range(of: node)) }
 
   func key(of node: Int) -> PathKey {
     nodes[Int(nodes[node].parent)].tag == .record

@@ -19,6 +19,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   /// Set once a collapsed collection has failed to decode. Its own `init(from:)` then has the last word.
   private let expandsAll = Immortal<Bool> { _ in false }
   private let collectionTypes = ConformanceCache<any DecodableCollection.Type>()
+  private let losslessTypes = ConformanceCache<any (LosslessCodable & FastCodable).Type>()
   private let conversions = Immortal<Conversions> { _ in .off }
 
   /// JSON has one kind of number, and reads a missing superclass as `nil`. This decoder does the
@@ -139,6 +140,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     guard stored.tag != .bytes, !stored.isCollapsed, conversions.value != .on else {
       return try otherComposite(type, node)
     }
+    if type == [String].self, let strings = strings(node) { return identityCast(strings) }
     let depth = try enter(node)
     defer { callDepth.value = depth }
     return try initialize(type, node, depth: depth)
@@ -242,6 +244,15 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     -> Value
   {
     let (depth, unknownCount) = (callDepth.value, unknownKeys.count)
+    func readDirectly<Lossless: FastCodable>(_: Lossless.Type) throws -> Value? {
+      let (read, range) = (DefaultCodec<Lossless>.shared.codec.fastRead, try tree.range(of: node))
+      return tree.input.withBytes { read?($0.extracting(range)) }.map { identityCast($0) }
+    }
+    if let lossless = losslessTypes[type], let value = try readDirectly(lossless) {
+      calls.truncate(to: depth - 1)
+      if !options.isTrial { tree.nodes[node].isConsumed = true }
+      return value
+    }
     if !expandsAll.value, let collection = collectionTypes[type] {
       var elements = ElementDecoder(coder: reference, cursor: tree.children(of: node))
       let decoded = try? collection.init(elements: &elements)
@@ -301,6 +312,16 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   private func string(_ node: Int) throws -> String {
     guard tree.nodes[node].tag == .string else { throw mismatch(String.self, node) }
     return tree.input.string(tree.nodes[node].contents)
+  }
+
+  /// A short list that has only strings. Records often have one, and `Array`'s own decoding is slow.
+  private func strings(_ list: Int) -> [String]? {
+    let children = tree.nodes[list].tag == .list ? tree.nodes[list].contents : nil
+    guard let children, children.allSatisfy({ tree.nodes[$0].tag == .string }) else { return nil }
+    return children.map { child in
+      tree.nodes[child].isRead = true
+      return tree.input.string(tree.nodes[child].contents)
+    }
   }
 
   private func bool(_ node: Int) throws -> Bool {
