@@ -153,15 +153,25 @@ struct SortedChanges: Sendable {
     if pages.isEmpty || range.isEmpty { return ([], false) }
     var indices = page(for: range.lower.rawSpan)..<page(for: range.upper.rawSpan) + 1
     var rows: [RunRange.Row] = []
+    var liveCount = 0
     while rows.count < countMin, let index = range.isDescending ? indices.last : indices.first {
       indices = range.isDescending ? indices.dropLast() : indices.dropFirst()
-      let start = rows.count
-      Self.forEachRow(of: pages[index]) { key, isRemoval in
-        if !key.precedes(key: range.lower.rawSpan), key.precedes(key: range.upper.rawSpan) {
-          rows.append(([UInt8](copying: key), isRemoval))
-        }
+      let page = pages[index]
+      var found: [Range<Int>] = []
+      var row = 0
+      while row < page.count {
+        let key = Self.keyRange(at: row, in: page)
+        if !Self.precedes(page.rawSpan.extracting(key), range.upper.rawSpan) { break }
+        if !Self.precedes(page.rawSpan.extracting(key), range.lower.rawSpan) { found.append(key) }
+        row = key.upperBound + 1
       }
-      if range.isDescending { rows[start...].reverse() }
+      if range.isDescending { found.reverse() }
+      for key in found {
+        if liveCount == countMin { return (rows, true) }
+        let isRemoval = page[key.upperBound] == 1
+        rows.append((Array(page[key]), isRemoval))
+        if !isRemoval { liveCount += 1 }
+      }
     }
     return (rows, !indices.isEmpty)
   }

@@ -72,6 +72,14 @@ package struct RunRange: RunSearch {
     var blocks: Range<Int>?
     /// Pending rows, in reverse order.
     var rows: [Row] = []
+    /// The rows of its last block that follow those, also in reverse order. Most are never needed.
+    var packed: [(key: Range<Int>, isDeleted: Bool)] = []
+    var packedKeys: [UInt8] = []
+
+    mutating func unpack() {
+      guard rows.isEmpty, let row = packed.popLast() else { return }
+      rows.append((Array(packedKeys[row.key]), row.isDeleted))
+    }
   }
 
   /// In the order of the scan.
@@ -157,6 +165,7 @@ package struct RunRange: RunSearch {
   }
 
   private mutating func refill(_ input: Int) throws(RunError) -> BlockRead? {
+    inputs[input].unpack()
     while inputs[input].rows.isEmpty, inputs[input].blocks?.isEmpty != true,
       let run = inputs[input].run
     {
@@ -183,12 +192,19 @@ package struct RunRange: RunSearch {
 
   private mutating func add(_ block: RawSpan, at offset: Int) throws(RunError) {
     let (run, blocks) = (inputs[reading].run!, inputs[reading].blocks!)
-    var rows: [Row] = []
+    var (rows, keys) = ([(key: Range<Int>, isDeleted: Bool)](), [UInt8]())
+    keys.reserveCapacity(block.byteCount)
     let isIntact = RunBlock.forEachKey(
       from: range.lower, before: range.upper, in: block, at: offset, of: run.info
-    ) { rows.append(([UInt8](copying: $0), $1 == .tombstone)) }
+    ) { key, kind in
+      rows.append((keys.count..<keys.count + key.byteCount, kind == .tombstone))
+      keys.append(copying: key)
+    }
     guard isIntact else { throw run.fail("a block has a wrong checksum") }
-    inputs[reading].rows = range.isDescending ? rows : rows.reversed()
+    if !range.isDescending { rows.reverse() }
+    inputs[reading].packed = rows
+    inputs[reading].packedKeys = keys
+    inputs[reading].unpack()
     inputs[reading].blocks = range.isDescending ? blocks.dropLast() : blocks.dropFirst()
   }
 }

@@ -212,7 +212,13 @@ struct IndexQuery<Value: IndexValue>: Sendable {
   }
 
   private static func cursor(of row: [UInt8]) -> String {
-    (row + checksum(of: row)).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    let digits = Array("0123456789abcdef".utf8)
+    var text: [UInt8] = []
+    for byte in row + checksum(of: row) {
+      text.append(digits[Int(byte >> 4)])
+      text.append(digits[Int(byte & 15)])
+    }
+    return String(decoding: text, as: UTF8.self)
   }
 
   private func row(of cursor: String) throws -> [UInt8] {
