@@ -70,7 +70,9 @@ public enum StoreReply: Sendable, Hashable {
   }
 
   /// Whether the reply is null.
-  public var isNull: Bool { self == .null }
+  public var isNull: Bool {
+    if case .null = self { true } else { false }
+  }
 
   /// The value for a string key in a map, or in an array of alternating keys and values.
   public subscript(_ key: String) -> StoreReply? {

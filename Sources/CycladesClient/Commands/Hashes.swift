@@ -36,7 +36,7 @@ extension StoreCommandSender {
   public nonisolated(nonsending) func hget<Value: Decodable>(
     _ key: some StoreArgument, _ field: some StoreArgument, as type: Value.Type = String.self
   ) async throws(StoreClientError) -> Value? {
-    try await call("HGET", key, [field]).of(field: field).optional?.value(type)
+    try await call("HGET", key, [field]).optional?.value(type, of: field)
   }
 
   /// Returns the values of fields, in their order, with `nil` for each missing field.
@@ -46,7 +46,7 @@ extension StoreCommandSender {
     guard !fields.isEmpty else { return [] }
     let values = try await call("HMGET", key, fields).elements(count: fields.count)
     return try zip(fields, values).map { field, value throws(StoreClientError) in
-      try value.of(field: field).optional?.value(type)
+      try value.optional?.value(type, of: field)
     }
   }
 
@@ -57,7 +57,7 @@ extension StoreCommandSender {
     var fields: [String: Value] = [:]
     for (field, value) in try await call("HGETALL", key).pairs() {
       let name = try field.value(String.self)
-      guard fields.updateValue(try value.of(field: name).value(type), forKey: name) == nil else {
+      guard fields.updateValue(try value.value(type, of: name), forKey: name) == nil else {
         throw field.undecodable(
           "two fields are named \(quoted(name)) in different Unicode forms. Read them with hscan")
       }

@@ -2,16 +2,26 @@ import CycladesTransport
 
 /// A reply, or a part of one, with the context that an error about its shape or content needs.
 struct ReplyReader {
+  /// What all parts of a reply share. A class, because a reader is copied for each element.
+  private final class Whole {
+    let reply: StoreReply
+    let command: String
+    let key: (any StoreArgument)?
+
+    init(_ reply: StoreReply, command: String, key: (any StoreArgument)?) {
+      self.reply = reply
+      self.command = command
+      self.key = key
+    }
+  }
+
   private(set) var part: StoreReply
-  private let whole: StoreReply
-  private let command: String
-  private(set) var key: (any StoreArgument)?
-  private var field: (any StoreArgument)?
+  private var whole: Whole
+  var key: (any StoreArgument)? { whole.key }
 
   init(_ reply: StoreReply, to command: String, key: (any StoreArgument)?) {
-    (part, whole) = (reply, reply)
-    self.command = command
-    self.key = key
+    part = reply
+    whole = Whole(reply, command: command, key: key)
   }
 
   /// The reply to a command whose first argument is its key.
@@ -25,14 +35,7 @@ struct ReplyReader {
   /// The same part, as the value of another key.
   func of(key: any StoreArgument) -> ReplyReader {
     var reader = self
-    reader.key = key
-    return reader
-  }
-
-  /// The same part, as the value of a field of a hash or stream entry.
-  func of(field: any StoreArgument) -> ReplyReader {
-    var reader = self
-    reader.field = field
+    reader.whole = Whole(whole.reply, command: whole.command, key: key)
     return reader
   }
 
@@ -56,27 +59,33 @@ struct ReplyReader {
 
   /// The two elements of an array.
   func pair() throws(StoreClientError) -> (ReplyReader, ReplyReader) {
-    let elements = try elements(count: 2)
-    return (elements[0], elements[1])
+    let elements = try require(part.array)
+    guard elements.count == 2 else { throw unexpected }
+    return (reading(elements[0]), reading(elements[1]))
   }
 
   /// The pairs of a map, of an array of pairs, or of an array in which the two alternate.
   func pairs() throws(StoreClientError) -> [(ReplyReader, ReplyReader)] {
     if case .map(let pairs) = part { return pairs.map { (reading($0.key), reading($0.value)) } }
-    let elements = try elements()
-    if elements.first?.part.array != nil {
-      return try elements.map { element throws(StoreClientError) in try element.pair() }
+    let elements = try require(part.array)
+    if elements.first?.array != nil {
+      return try elements.map { element throws(StoreClientError) in try reading(element).pair() }
     }
     guard elements.count.isMultiple(of: 2) else { throw unexpected }
-    return stride(from: 0, to: elements.count, by: 2).map { (elements[$0], elements[$0 + 1]) }
+    return stride(from: 0, to: elements.count, by: 2).map {
+      (reading(elements[$0]), reading(elements[$0 + 1]))
+    }
   }
 
-  func value<Value: Decodable>(_ type: Value.Type) throws(StoreClientError) -> Value {
+  /// - Parameter field: That of a hash or stream entry, of which the part is the value.
+  func value<Value: Decodable>(
+    _ type: Value.Type, of field: @autoclosure () -> (any StoreArgument)? = nil
+  ) throws(StoreClientError) -> Value {
     let bytes = try bytes()
     do {
       return try ValueCoding.decode(bytes, as: type)
     } catch {
-      let place = field.map { "field \(quoted($0))" } ?? "a value"
+      let place = field().map { "field \(quoted($0))" } ?? "a value"
       throw undecodable(
         "\(place) is not a valid \(type): \(error.reason). Read it as another type, such as Data")
     }
@@ -101,18 +110,18 @@ struct ReplyReader {
 
   func undecodable(_ problem: String) -> StoreClientError {
     var error = StoreClientError(.undecodable, .done, "\(subject): \(problem)")
-    error.reply = whole
+    error.reply = whole.reply
     return error
   }
 
   private var unexpected: StoreClientError {
     var error = StoreClientError(
-      .badReply, .done, "unexpected reply to \(subject): \(whole.description.prefix(200))")
-    error.reply = whole
+      .badReply, .done, "unexpected reply to \(subject): \(whole.reply.description.prefix(200))")
+    error.reply = whole.reply
     return error
   }
 
-  private var subject: String { key.map { "\(command) \(quoted($0))" } ?? command }
+  private var subject: String { key.map { "\(whole.command) \(quoted($0))" } ?? whole.command }
 
   private func reading(_ part: StoreReply) -> ReplyReader {
     var reader = self

@@ -120,7 +120,7 @@ public struct StoreRequest<Value>: Sendable {
     _ key: some StoreArgument, _ field: some StoreArgument, as type: Element.Type
   ) -> Self where Value == Element? {
     Self(reading: StoreCommand("HGET", key, field)) { reply throws(StoreClientError) in
-      try reply.of(field: field).optional?.value(type)
+      try reply.optional?.value(type, of: field)
     }
   }
 

@@ -53,7 +53,7 @@ extension StoreClient {
     pages("HSCAN", key, pattern, count) { page throws(StoreClientError) in
       try page.pairs().map { field, value throws(StoreClientError) in
         let name = try field.value(String.self)
-        return (name, try value.of(field: name).value(type))
+        return (name, try value.value(type, of: name))
       }
     }
   }

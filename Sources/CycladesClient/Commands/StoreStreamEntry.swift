@@ -16,8 +16,10 @@ public struct StoreStreamID: StoreArgument, Hashable, Comparable, LosslessString
 
   /// Parses `milliseconds-sequence`; `nil` for anything else.
   public init?(_ description: String) {
-    let parts = description.split(separator: "-", omittingEmptySubsequences: false)
-    guard parts.count == 2, let milliseconds = UInt64(parts[0]), let sequence = UInt64(parts[1])
+    let parts = description.utf8.split(
+      separator: UInt8(ascii: "-"), omittingEmptySubsequences: false)
+    guard parts.count == 2, let milliseconds = UInt64(Substring(parts[0])),
+      let sequence = UInt64(Substring(parts[1]))
     else { return nil }
     self.init(milliseconds: milliseconds, sequence: sequence)
   }
@@ -58,8 +60,8 @@ public struct StoreStreamEntry: Sendable {
     -> Value?
   {
     guard let bytes = bytes(of: field) else { return nil }
-    return try ReplyReader(.bytes(bytes), to: "entry \(id) of stream", key: stream).of(field: field)
-      .value(type)
+    return try ReplyReader(.bytes(bytes), to: "entry \(id) of stream", key: stream).value(
+      type, of: field)
   }
 
   private func bytes(of field: String) -> [UInt8]? { fields.first { $0.name == field }?.value }

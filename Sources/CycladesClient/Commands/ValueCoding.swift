@@ -64,6 +64,9 @@ enum ValueCoding {
 
   static func decode<Value: Decodable>(_ bytes: [UInt8], as _: Value.Type) throws(Mismatch) -> Value
   {
+    // The commonest types are spared the casts, which cost more than the decoding.
+    if Value.self == String.self, let text = String(stored: bytes) { return text as! Value }
+    if Value.self == Int.self, let number = Int(stored: bytes) { return number as! Value }
     if let plain = Value.self as? any PlainValue.Type {
       guard let value = plain.init(stored: bytes) as? Value else {
         throw Mismatch(reason: "it is \(quoted(bytes))")
