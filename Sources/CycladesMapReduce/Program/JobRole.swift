@@ -4,6 +4,7 @@ internal import ArgumentParser
 enum JobRole {
   struct Run: ParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "run",
       abstract: "Run a job.",
       usage: """
         JOB [ARGUMENT...] --input PATH... --output DIR [OPTION...]
@@ -38,6 +39,7 @@ enum JobRole {
 
   struct Pipe: ParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "pipe",
       abstract: "Run one phase of a job as a filter, for Spark's pipe or Hadoop Streaming.",
       usage: "pipe map|reduce JOB [ARGUMENT...] [OPTION...]")
 
@@ -115,6 +117,7 @@ enum JobRole {
 
   struct Node: ParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "node",
       abstract: "Run a node of a job cluster until interrupted.")
 
     @OptionGroup var options: NodeOptions
@@ -122,6 +125,7 @@ enum JobRole {
 
   struct Worker: ParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "worker",
       abstract: "Run a worker for a job cluster until interrupted.")
 
     @OptionGroup var cluster: ClusterOptions
@@ -129,13 +133,15 @@ enum JobRole {
   }
 
   struct List: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the jobs of a cluster.")
+    static let configuration = CommandConfiguration(
+      commandName: "list", abstract: "List the jobs of a cluster.")
 
     @OptionGroup var cluster: ClusterOptions
   }
 
   struct Cancel: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Cancel a running or queued job.")
+    static let configuration = CommandConfiguration(
+      commandName: "cancel", abstract: "Cancel a running or queued job.")
 
     @OptionGroup var cluster: ClusterOptions
 

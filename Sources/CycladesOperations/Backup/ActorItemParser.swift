@@ -87,7 +87,11 @@ package struct ActorItemParser<Value: BackedUpValue> {
     while !input.isAtEnd {
       if open.isEmpty, try selection.takeFlatStates(from: &input, flat) { return }
       let item: Item?
-      do { item = try read(&input) } catch { throw malformed("\(error)") }
+      do {
+        if !open.isEmpty { try readFlatEntries(&input) }
+        if input.isAtEnd { return }
+        item = try read(&input)
+      } catch { throw malformed("\(error)") }
       switch item {
       case .state(let value): try state(actor!.type, actor!.key, value)
       case .record(let found): try record(found)
@@ -99,6 +103,23 @@ package struct ActorItemParser<Value: BackedUpValue> {
   /// Follows the last part.
   package func finish() throws {
     if !open.isEmpty { throw malformed("a collection is incomplete") }
+  }
+
+  /// Reads a run of entries that have no collections, in a loop that looks up no generic metadata. It leaves a
+  /// collection's last entry, and errors, to `read`.
+  private mutating func readFlatEntries(_ input: inout ByteReader) throws {
+    guard open.count <= Self.depthMax, var last = open.popLast() else { return }
+    defer { open.append(last) }
+    var rest = input
+    while last.counts[last.ordinal] > 1, let slot = rest.read(Int64.self),
+      let bytes = try? rest.fieldSpan(), rest.read(UInt32.self) == 0
+    {
+      try last.value?.add(
+        Value(bytes: SmallBytes(copying: bytes), collectionCount: 0), at: Int(slot),
+        toCollection: last.ordinal)
+      last.counts[last.ordinal] -= 1
+      _ = input.readSpan(byteCount: rest.offset - input.offset)
+    }
   }
 
   /// Reads one value or record, and returns what is complete with it.

@@ -29,9 +29,8 @@ public struct StoreServerAddresses: Sendable, Hashable {
 /// ```
 ///
 /// Each key is linearizable: a client of any node sees the latest acknowledged write, and an
-/// acknowledged write is durable on a majority of the key's replicas. Commands that span shards
-/// (MGET, MSET, DEL, UNLINK, EXISTS, TOUCH, DBSIZE, FLUSHALL) are linearizable per key, but not
-/// atomic.
+/// acknowledged write is durable on a majority of the key's replicas. The manual's page on
+/// transactions says what commands across shards guarantee.
 ///
 /// A running server owns one thread per reactor, by default one. It cannot be restarted.
 public final class StoreServer: Sendable {

@@ -13,6 +13,7 @@ package struct ActorCommand: ParsableCommand {
 
   struct Show: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "show",
       abstract: "Show the state, timers and mailbox of an actor, live or from a backup.",
       discussion: """
         It waits for no method, so it works on an actor that is stuck. The state is shown as it is \

@@ -6,6 +6,7 @@ extension NodesCommand {
   /// Shows the plan for a new node and waits until the node has its shards.
   struct Add: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "add",
       abstract: "Show which shards a new node will get, and wait until it has them.",
       discussion: """
         This command only watches; interrupting it changes nothing. Start the node on its own \

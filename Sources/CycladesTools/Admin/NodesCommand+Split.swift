@@ -24,6 +24,7 @@ extension NodesCommand {
   /// Splits a shard in two.
   struct Split: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "split",
       abstract: "Move half of a shard's hash slots to a new shard, and wait until it is done.",
       discussion: """
         The cluster keeps serving. Commands for the slots that move pause for a few milliseconds \

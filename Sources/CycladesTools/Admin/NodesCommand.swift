@@ -67,7 +67,8 @@ package struct NodesCommand: AsyncParsableCommand {
 
   /// The nodes as a table.
   struct List: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the nodes.")
+    static let configuration = CommandConfiguration(
+      commandName: "list", abstract: "List the nodes.")
     @OptionGroup var target: Target
     @Flag(help: "Print the nodes as JSON.") var json = false
 
@@ -120,6 +121,7 @@ package struct NodesCommand: AsyncParsableCommand {
   /// Shows pending shard moves, or those that hypothetical changes would cause.
   struct Plan: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "plan",
       abstract: "Show pending shard moves, or preview those of a change.",
       discussion: """
         With --join, --drain or --weight, which can be repeated, shows the moves that these \
@@ -182,6 +184,7 @@ package struct NodesCommand: AsyncParsableCommand {
   /// Moves all replicas off a node.
   struct Drain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "drain",
       abstract: "Move all replicas off a node, and wait until it is empty.",
       discussion: """
         Each shard has three replicas if there are enough nodes. In a cluster of three nodes, add \
@@ -246,6 +249,7 @@ package struct NodesCommand: AsyncParsableCommand {
   /// Undoes a drain.
   struct Up: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "up",
       abstract: "Undo a drain, so that the node gets shards again.")
     @Argument(help: "The node's ID.") var id: UInt32
     @OptionGroup var target: Target
@@ -261,6 +265,7 @@ package struct NodesCommand: AsyncParsableCommand {
   /// Changes a node's share.
   struct Weight: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "weight",
       abstract: "Set a node's relative share of the shards: 1 is the default, 0 is none.")
     @Argument(help: "The node's ID.") var id: UInt32
     @Argument(help: "The weight, from 0 to 100, with up to two decimals.") var weight: Double
@@ -288,6 +293,7 @@ package struct NodesCommand: AsyncParsableCommand {
   /// Replaces one node with another.
   struct Replace: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "replace",
       abstract: "Replace a node: give its weight to another node, drain it, and wait.")
     @Argument(help: "The ID of the node to replace.") var id: UInt32
     @Option(
@@ -310,6 +316,7 @@ package struct NodesCommand: AsyncParsableCommand {
   /// Removes a drained node from the cluster.
   struct Remove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "remove",
       abstract: "Remove a drained node from the cluster. It can join again as a new node.",
       discussion: """
         Stop the node's process before or after this. A removed node that keeps running still \

@@ -9,6 +9,7 @@ extension MapReduceCommand {
   /// Runs a node of a cluster.
   struct Node: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "node",
       abstract: "Run a node of a job cluster until interrupted.",
       discussion: """
         The nodes keep the state of all jobs in a replicated log, the ledger. Their leader \
@@ -45,6 +46,7 @@ extension MapReduceCommand {
   /// it through the environment.
   struct Worker: ParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "worker",
       abstract: "Run a worker for a job cluster until interrupted.")
 
     @OptionGroup var cluster: ClusterOptions

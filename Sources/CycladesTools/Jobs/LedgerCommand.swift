@@ -34,6 +34,7 @@ extension MapReduceCommand {
   /// Prints the jobs of a cluster or a ledger.
   struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "list",
       abstract: "List the jobs of a cluster or a ledger.")
 
     @OptionGroup var options: LedgerOptions
@@ -91,6 +92,7 @@ extension MapReduceCommand {
   /// Cancels a job.
   struct Cancel: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "cancel",
       abstract: "Cancel a job. In a ledger, this takes effect at the coordinator's next decision.",
       discussion: """
         A ledger with a single replica is locked while its coordinator runs. Cancel such a job \

@@ -52,6 +52,7 @@ extension MapReduceCommand {
   /// Gets every word that is no subcommand.
   struct Unknown: ParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "unknown",
       usage: "cyclades mapreduce JOB ...; 'cyclades mapreduce --help' lists the jobs",
       shouldDisplay: false)
 
@@ -70,6 +71,7 @@ extension MapReduceCommand {
   /// Runs one phase of a job as a filter.
   struct Pipe: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "pipe",
       abstract: "Run one phase of a job from standard input to standard output.",
       discussion: """
         For Spark's pipe and Hadoop Streaming. The engine must bring all lines that are equal up \
@@ -105,7 +107,8 @@ extension MapReduceCommand {
 
   /// What `--launch` runs in each task of Slurm or pod of Kubernetes.
   struct Launched: ParsableCommand {
-    static let configuration = CommandConfiguration(shouldDisplay: false)
+    static let configuration = CommandConfiguration(
+      commandName: "launched", shouldDisplay: false)
 
     @Argument(parsing: .captureForPassthrough)
     var arguments: [String]
@@ -120,6 +123,7 @@ extension MapReduceCommand {
   /// Writes lines to sort.
   struct Generate: ParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "generate",
       abstract: "Generate 100-byte lines with random keys, like gensort.")
 
     @Option(help: ArgumentHelp("The number of lines.", valueName: "count"))
