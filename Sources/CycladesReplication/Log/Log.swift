@@ -612,12 +612,13 @@ extension Log {
   private func zeroAhead(_ segment: LogSegment) {
     if zeroing || failed || isStopping || preparedThrough >= segmentBytes { return }
     if preparedThrough - head >= Log.zeroChunk / 2 || folder.ballast?.isDiskShort == true { return }
-    // The rest of the current page is zero already and is skipped. The page cache would write it
-    // back whole, which could undo a direct write.
-    let start = LogEncoding.align(preparedThrough, Int(getpagesize()))
-    guard writer!.allocateIfFree(through: start + Log.zeroChunk, segmentBytes: segmentBytes) else {
-      return
-    }
+    // A gap lets the next writes pass the zeros in flight. It ends at a page, because the page cache
+    // would write a part of one back whole, which could undo a direct write.
+    let start = LogEncoding.align(
+      max(preparedThrough, head + Log.zeroChunk / 4), Int(getpagesize()))
+    guard start < segmentBytes,
+      writer!.allocateIfFree(through: start + Log.zeroChunk, segmentBytes: segmentBytes)
+    else { return }
     preparedThrough = start
     zeroing = true
     reactor.write(
