@@ -33,13 +33,16 @@ extension ReplicaHost {
   /// the node that it named, or else to the next peer.
   func redirected(_ group: Int, by asked: NodeID, _ leader: NodeID) {
     let replica = follower(group)
-    if replica == nil || asked == leaderHints[group] ?? replica?.leader {
+    let wasPresumed = replica == nil || asked == leaderHints[group] ?? replica?.leader
+    if wasPresumed {
       let next = replica == nil ? peer(after: asked, group) : nil
       leaderHints[group] = peerDirectory.canServeRequests(leader) ? leader : next
     }
     // A quiet replica's view of the leader may be stale.
     replica?.wake()
     forwarders[group].retryLater()
+    // The old leader's refusal may arrive after the news of its successor, which needs no backoff.
+    if !wasPresumed { forwarders[group].leaderFound() }
   }
 
   /// Tries another member if a presumed leader does not answer. Its slow heartbeats would take longer

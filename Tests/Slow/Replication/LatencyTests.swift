@@ -111,9 +111,9 @@ struct LatencyTests {
     try trio.stop()
   }
 
-  @Test("while the group is handed over it is no longer than the election takes")
-  func handover() throws {
-    let trio = try Trio(World.Options(seed: 1, hosts: 3))
+  @Test("while the group is handed over it is no longer than the election takes", arguments: 1...12)
+  func handover(seed: Int) throws {
+    let trio = try Trio(World.Options(seed: UInt64(seed), hosts: 3))
     for target: NodeID in [2, 1, 3, 1] {
       let old = trio.hosts[Int(trio.hosts[0].leader(of: 0)!.rawValue) - 1]
       for time in 0..<20 {
