@@ -505,6 +505,9 @@ if extras.contains("benchmarks") {
     program("Benchmarks/transport-cyclades", ["CountAllocations", "CycladesTransport", logging]),
     program("Benchmarks/transport-load", ["CCycladesXXHash"]),
     program("Benchmarks/transport-raw", ["CCycladesLiburing"]),
+    program(
+      "Benchmarks/width",
+      ["CycladesActors", "CycladesClient", "CycladesReplicated", "CycladesRing", logging]),
   ]
 }
 

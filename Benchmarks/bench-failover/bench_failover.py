@@ -28,6 +28,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent))
+from command import run_main
 from servers import CycladesThree, EtcdThree, Failure, Several, ask, free_ports, note, write_etcd
 
 WRITE = b"SET island Paxos\r\n"
@@ -172,4 +173,4 @@ def main():
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -23,6 +23,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 
+from command import run_main
 from lab import PASSWORD, Lab, host, isolate, make_credentials, on
 
 PORT, PEER_PORT, CLUSTER_PORT = 7101, 7201, 7001
@@ -153,7 +154,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except KeyboardInterrupt:
-        sys.exit(130)
+    run_main(main)

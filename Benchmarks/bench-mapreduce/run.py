@@ -30,6 +30,7 @@ import time
 from pathlib import Path
 
 import recovery
+from command import run_main
 
 HERE = Path(__file__).resolve().parent
 
@@ -421,4 +422,4 @@ def main():
         raise SystemExit(f"{missed} bars were missed")
 
 
-main()
+run_main(main)

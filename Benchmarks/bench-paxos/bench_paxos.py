@@ -34,6 +34,7 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent))
+from command import run_main
 from servers import (
     EtcdThree, Failure, RedisAlways, Several, ask, etcd_benchmark, free_ports, note, redis_benchmark)
 
@@ -349,4 +350,4 @@ def main():
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

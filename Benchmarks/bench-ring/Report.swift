@@ -2,7 +2,7 @@ import CycladesRing
 import Measure
 
 func print(_ rows: [Row]) {
-  print("ns per lookup; hash excluded, except in hash+batch (24-byte keys)")
+  print("ns per lookup; hash excluded, except in key and hash+batch (24-byte keys)")
   printTable(
     [["ring"] + rows[0].lookups.map(\.name) + ["ketama/single", "ketama/batch"]]
       + rows.map { row in

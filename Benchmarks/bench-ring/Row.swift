@@ -10,11 +10,16 @@ struct Keys {
   let positions: [UInt64]
   let bytes: [UInt8]
   let ends: [UInt32]
+  /// The same keys, as ring-libmemcached has them too.
+  let strings: [String]
 
   init() {
     var random = SystemRandomNumberGenerator()
     positions = (0..<Self.parts * Self.partCount).map { _ in random.next() }
-    bytes = (0..<24 * Self.partCount).map { _ in random.next() }
+    strings = (0..<UInt64(Self.partCount)).map { number in
+      "session:" + String((number &* 0x9e37_79b9_7f4a_7c15) | 1 << 63, radix: 16)
+    }
+    bytes = strings.flatMap(\.utf8)
     ends = (1...Self.partCount).map { UInt32(24 * $0) }
   }
 
@@ -101,6 +106,11 @@ struct Row {
         var span = owners.mutableSpan
         ring.owners(ofPositions: keys.positions.span.extracting(part), into: &span)
         return UInt64(owners[0])
+      },
+      trial("key", keys) { _ in
+        var sum = 0
+        for key in keys.strings { sum &+= ring.owner(of: key).id.utf8.count }
+        return UInt64(sum)
       },
       trial("hash+batch", keys) { _ in
         var span = owners.mutableSpan

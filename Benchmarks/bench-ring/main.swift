@@ -2,8 +2,8 @@
 //
 // Every row is a ring of nodes of weight 1 at 256 points, every column is measured in the same run
 // over the same 2^20 random positions, and every figure is the least of several rounds, each of 16
-// parts. Hashing is not included, except in "hash+batch": 2^16 keys of 24 bytes, hashed with XXH3
-// through the public API.
+// parts. Hashing is not included, except in "key" and "hash+batch": 2^16 keys of 24 bytes, as
+// strings one by one or in one buffer, hashed with XXH3 through the public API.
 
 import CycladesRing
 import Glibc
@@ -31,7 +31,7 @@ struct Options {
 
 let options = Options(Array(CommandLine.arguments.dropFirst()))
 let keys = Keys()
-var rows = try [10, 1000, 10_000].map { try Row(nodes: $0, keys: keys) }
+var rows = try [10, 100, 1000, 10_000].map { try Row(nodes: $0, keys: keys) }
 for round in 1...options.rounds {
   if !options.asJSON { note("measuring, round \(round) of \(options.rounds) ...") }
   for index in rows.indices { try rows[index].measure() }

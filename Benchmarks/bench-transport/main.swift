@@ -55,7 +55,7 @@ func measure(_ row: Row, _ options: Options, halfRate: Int) throws -> [String: C
   var counts: [String: [Server.Counts]] = [:]
   for _ in 0..<(row.isOnce ? 1 : options.rounds) {
     for column in columns {
-      // SwiftNIO's server has a build of its own, which `make bench ARGS=quick` leaves out.
+      // SwiftNIO's server has a build of its own, which may be missing.
       guard let command = row.command(column),
         FileManager.default.isExecutableFile(atPath: command.url.path)
       else { continue }

@@ -2,6 +2,7 @@
 
 import argparse
 import math
+import signal
 import subprocess
 import sys
 from collections.abc import Callable
@@ -20,7 +21,12 @@ def positive(kind: Callable[[str], float]) -> Callable[[str], float]:
 
 def run_main(main: Callable[[], None]) -> None:
     try:
-        main()
+        try:
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])
+            main()
+        finally:
+            # The interpreter's own shutdown would print a traceback too.
+            signal.signal(signal.SIGINT, signal.SIG_IGN)
     except (Failure, OSError, subprocess.SubprocessError) as failure:
         sys.exit(f"error: {failure}")
     except KeyboardInterrupt:

@@ -1,7 +1,8 @@
-"""The first screen of `make bench`: each library beside its fastest peer."""
+"""The first screen of `make bench`: each library beside the fastest outside peer that does the same work."""
 
+import statistics
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -9,25 +10,26 @@ import ladder_part
 import library_parts
 import store_parts
 import swift_jobs_part
-from figures import CPU_SECONDS, RATE, RATIO, Figure, number, speedup
+from figures import CPU_SECONDS, RATE, RATIO, Figure, Target, number, speedup, summary
 from library_parts import LOOKUP
-from loads import LOADS
 from rounds import Setup
 from rungs import RUNGS
-from stores import ONE_NODE, THREE_NODES
-from swift_jobs import Workspace
+from stores import ONE_NODE
+from swift_jobs import EVERYDAY, FORMATS, Workspace
 from tables import Table
 
 PART = "headline"
 OURS = "Cyclades"
 HEADER = ["", OURS, "Peer", "Times as fast"]
-METHOD = "Medians of alternating turns, with the range of the ratio. Below 1, the peer is faster."
+METHOD = "Medians of alternating turns, with the range of the ratio. A mean is geometric. Below 1, the peer is faster."
 UNITS = {LOOKUP: " ns", RATE: "/s", CPU_SECONDS: " CPU s"}
 
+# A title starts with the name of its step.
+RING, ASYNC, LIMIT = "Ring: a key's owner among 100 nodes", "TCP: echo with async/await", "TCP: handlers, beside their limit"
+BOUNDS = {RING: 2, ASYNC: 1.8, LIMIT: 0.95}
 
-def _row(title: str, ours: Figure, peers: Sequence[Figure]) -> list[Figure]:
-    """Our figure, that of the fastest peer, and their ratio."""
-    peer = min(peers, key=lambda peer: speedup(ours, peer).value)
+
+def _row(title: str, ours: Figure, peer: Figure) -> list[Figure]:
     figures = (replace(ours, system=OURS), peer, speedup(ours, peer))
     return [replace(figure, part=PART, workload=title) for figure in figures]
 
@@ -36,59 +38,74 @@ def _by_system(figures: list[Figure], workload: str, metric: str) -> dict[str, F
     return {figure.system: figure for figure in figures if (figure.workload, figure.metric) == (workload, metric)}
 
 
-def _beside_all(title: str, systems: dict[str, Figure]) -> list[Figure]:
-    return _row(title, systems[OURS], [figure for name, figure in systems.items() if not name.startswith(OURS)])
+def _mean(system: str, figures: Sequence[Figure]) -> Figure:
+    """The geometric mean of several workloads, turn by turn."""
+    turns = zip(*(figure.turns for figure in figures), strict=True)
+    return summary(PART, "", system, figures[0].metric, [statistics.geometric_mean(values) for values in turns])
 
 
 def ring(setup: Setup) -> list[Figure]:
-    return _beside_all("Ring: a lookup among 1,000 nodes", _by_system(library_parts.ring(setup), "1,000 nodes", LOOKUP))
+    times = _by_system(library_parts.ring(setup), f"{library_parts.RING_PEER_NODES_MAX} nodes", LOOKUP)
+    return _row(RING, times[library_parts.RING], times[library_parts.RING_PEER])
 
 
 def transport(setup: Setup) -> list[Figure]:
     row, workload = next(iter(library_parts.ECHOES.items()))
-    return _beside_all("TCP: echo of 64 bytes", _by_system(library_parts.transport(setup, [row]), workload, RATE))
+    rates = _by_system(library_parts.transport(setup, [row]), workload, RATE)
+    return [
+        *_row(ASYNC, rates["Cyclades, async"], rates["SwiftNIO, async"]),
+        *_row("TCP: echo with handlers", rates[OURS], rates["SwiftNIO"]),
+        *_row(LIMIT, rates[OURS], rates["liburing in C"]),
+    ]
 
 
 def paxos(setup: Setup) -> list[Figure]:
-    return _beside_all("Paxos: writes to three replicas", _by_system(library_parts.paxos(setup, ["set"]), "writes", RATE))
+    rates = _by_system(library_parts.paxos(setup, ["set"]), "writes", RATE)
+    return _row("Paxos: writes to three replicas", rates[OURS], rates["etcd"])
 
 
 def actors(setup: Setup) -> list[Figure]:
-    names = ("actor-write-48", "postgresql-standbys", "postgresql", "valkey")
-    figures = ladder_part.measure(replace(setup, rungs={name: RUNGS[name] for name in names}))
-    ours, replicated, *single = (figure for figure in figures if figure.metric == RATE)
-    alike = _row("Actors: writes to three replicas", ours, [replicated])
-    return alike + _row("Actors: beside a single server", ours, single)
+    figures = ladder_part.measure(replace(setup, rungs={name: RUNGS[name] for name in ("actor-write-48", "postgresql-standbys")}))
+    ours, peer = (figure for figure in figures if figure.metric == RATE)
+    return _row("Actors: writes to three replicas", ours, peer)
 
 
 def jobs(setup: Setup) -> list[Figure]:
-    rows = []
+    ours, peers = [], []
     with tempfile.TemporaryDirectory(dir=setup.scratch) as folder:
         space = Workspace(setup.programs, setup.tools / "bench/bin/python3", Path(folder), Path(folder, "output"))
-        for job, title in (("sum", "a sum by key"), ("sessions", "sessions of users")):
-            seconds = _by_system(swift_jobs_part.compare(space, job, "csv", setup.rounds), f"{job} csv", CPU_SECONDS)
-            peers = [seconds[name] for name in swift_jobs_part.PEERS]
-            rows += _row(f"Swift job on CSV: {title}", seconds[swift_jobs_part.SWIFT], peers)
-    return rows
+        for job, kind in ((job, kind) for kind in FORMATS for job in EVERYDAY):
+            seconds = _by_system(swift_jobs_part.compare(space, job, kind, setup.rounds), f"{job} {kind}", CPU_SECONDS)
+            ours.append(seconds[swift_jobs_part.SWIFT])
+            peers.append(min((seconds[name] for name in swift_jobs_part.PEERS), key=lambda peer: peer.value))
+    return _row(f"Jobs: mean of {len(ours)} in Swift", _mean(OURS, ours), _mean("the faster of DuckDB and Polars", peers))
 
 
 def store(setup: Setup) -> list[Figure]:
-    shapes, load = (ONE_NODE, THREE_NODES), "set-pipelined"
-    rates = _by_system(store_parts.throughput(replace(setup, loads=[load]), shapes), LOADS[load].title, RATE)
-    peers = [figure for name, figure in rates.items() if name not in shapes]
-    return [figure for shape in shapes for figure in _row(f"Store: pipelined SET, {shape}", rates[shape], peers)]
+    rates = [figure for figure in store_parts.throughput(setup, [ONE_NODE]) if figure.metric == RATE]
+    peers, ours = rates[::2], rates[1::2]
+    return _row(f"Store: mean of {len(ours)} loads, one node", _mean(OURS, ours), _mean(peers[0].system, peers))
 
 
-def table(figures: list[Figure]) -> Table:
+def targets(figures: list[Figure]) -> list[Target]:
+    ratios = [figure for figure in figures if (figure.part, figure.metric) == (PART, RATIO)]
+    return [Target(ratio.workload, ratio.value, BOUNDS[ratio.workload]) for ratio in ratios if ratio.workload in BOUNDS]
+
+
+def table(figures: list[Figure], remarks: Mapping[str, str]) -> Table:
+    """A step's remark stands in its rows, or in their place."""
+    notes = {step.removeprefix(f"{PART}: ").lower(): text for step, text in remarks.items() if step.startswith(PART)}
     own, rows = [figure for figure in figures if figure.part == PART], [HEADER]
     for ours, peer, ratio in zip(own[::3], own[1::3], own[2::3], strict=True):
         assert ratio.metric == RATIO
-        unit, spread = UNITS[ours.metric], f"{min(ratio.turns):.2f} to {max(ratio.turns):.2f}"
+        unit, verdict = UNITS[ours.metric], f"{ratio.value:.2f} ({min(ratio.turns):.2f} to {max(ratio.turns):.2f})"
+        note = notes.get(ours.workload.split(":")[0].lower())
         theirs = f"{peer.system}: {number(peer.value)}{unit}"
-        rows.append([ours.workload, number(ours.value) + unit, theirs, f"{ratio.value:.2f} ({spread})"])
-    return rows
+        rows.append([ours.workload, number(ours.value) + unit, theirs, f"{verdict}; {note}" if note else verdict])
+    shown = {figure.workload.split(":")[0].lower() for figure in own}
+    return rows + [[name, "", "", text] for name, text in notes.items() if name not in shown]
 
 
 def line(row: Sequence[str]) -> str:
     """With fixed widths, because a row is printed before the next is measured."""
-    return f"{row[0]:37}{row[1]:>11}  {row[2]:38}{row[3]:21}"
+    return f"{row[0]:38}{row[1]:>10}  {row[2]:45}{row[3]:20} "

@@ -16,6 +16,8 @@ from rounds import Contender, Setup, compare, output_of
 from stores import ONE_NODE, Cluster, running
 
 LOOKUP, STALL = "ns per lookup", "ms without an acknowledged write"
+RING, RING_PEER = "Cyclades", "libmemcached"
+RING_PEER_NODES_MAX = 100
 # The rows of bench-transport.
 ECHOES = {"64 B x 50": "64 B, 50 connections", "64 KiB x 16": "64 KiB, 16 connections"}
 PAXOS_LOADS = {"set": "writes", "get": "linearizable reads"}
@@ -23,18 +25,21 @@ PAXOS_LOADS = {"set": "writes", "get": "linearizable reads"}
 
 def ring(setup: Setup) -> list[Figure]:
     names = {
-        "ketama": "ketama",
-        "jump": "jump hash",
-        "maglev": "Maglev",
-        "single": "Cyclades",
-        "batch": "Cyclades, batched",
+        "key": RING,
+        "hash+batch": "Cyclades, keys in batches",
+        "single": "Cyclades, without hashing",
+        "jump": "jump hash, without hashing",
+        "maglev": "Maglev, without hashing",
     }
-    rounds = [json.loads(output_of(setup.programs / "bench-ring", "--json", "--rounds", 1)) for _ in range(setup.rounds)]
-    return [
-        summary("ring", f"{turns[0]['nodes']:,} nodes", name, LOOKUP, [turn["lookup_ns"][key] for turn in turns])
-        for turns in zip(*rounds, strict=True)
-        for key, name in names.items()
-    ]
+    turns: dict[tuple[int, str], list[float]] = {}
+    for _ in range(setup.rounds):
+        for row in json.loads(output_of(setup.programs / "bench-ring", "--json", "--rounds", 1)):
+            times = {}
+            if row["nodes"] <= RING_PEER_NODES_MAX:
+                times[RING_PEER] = float(output_of(setup.programs / "ring-libmemcached", row["nodes"]))
+            for name, time in (times | {name: row["lookup_ns"][key] for key, name in names.items()}).items():
+                turns.setdefault((row["nodes"], name), []).append(time)
+    return [summary("ring", f"{nodes:,} nodes", name, LOOKUP, values) for (nodes, name), values in turns.items()]
 
 
 def transport(setup: Setup, rows: Sequence[str] = tuple(ECHOES)) -> list[Figure]:
@@ -52,10 +57,10 @@ def transport(setup: Setup, rows: Sequence[str] = tuple(ECHOES)) -> list[Figure]
         command = [setup.programs / "bench-transport", "--json", "--rounds", 1, "--seconds", seconds, "--only", row]
         rounds = [{cell["server"]: cell for cell in json.loads(output_of(*command))} for _ in range(setup.rounds)]
         for key, name in names.items():
-            if cells := [turn[key] for turn in rounds if key in turn]:
-                rates = [1000 * cell["messages_per_ms"] for cell in cells]
-                figures.append(summary("transport", ECHOES[row], name, RATE, rates))
-                figures.append(summary("transport", ECHOES[row], name, CPU, [cell["cpu_us"] for cell in cells], "server"))
+            cells = [turn[key] for turn in rounds]
+            rates = [1000 * cell["messages_per_ms"] for cell in cells]
+            figures.append(summary("transport", ECHOES[row], name, RATE, rates))
+            figures.append(summary("transport", ECHOES[row], name, CPU, [cell["cpu_us"] for cell in cells], "server"))
     return figures
 
 

@@ -16,6 +16,7 @@ import store_parts
 import swift_jobs_part
 import swift_parts
 import tables_part
+import width_part
 from figures import Figure, Target
 from rounds import Setup
 
@@ -38,21 +39,24 @@ def _built(*programs: str, has_macro: bool = False) -> str:
 REDIS = "redis redis_server"
 DUCKDB = "duckdb .build/tools/bench"
 
+RING = _built("bench-ring") + " built-ring-peer"
+TRANSPORT = _built("bench-transport") + " built-nio"
+
 HEADLINE = {
-    "headline: ring": Step(headline.ring, 40, _built("bench-ring")),
-    "headline: TCP": Step(headline.transport, 40, _built("bench-transport")),
+    "headline: ring": Step(headline.ring, 40, RING, "libmemcached"),
+    "headline: TCP": Step(headline.transport, 120, TRANSPORT),
     "headline: Paxos": Step(headline.paxos, 40, _built("paxos-replica"), "redis etcd"),
-    "headline: actors": Step(headline.actors, 240, _built("ladder"), f"{REDIS} postgresql"),
-    "headline: jobs": Step(headline.jobs, 50, _built("table-jobs"), DUCKDB),
-    "headline: store": Step(headline.store, 20, peers=REDIS),
+    "headline: actors": Step(headline.actors, 120, _built("ladder"), "postgresql"),
+    "headline: jobs": Step(headline.jobs, 180, _built("table-jobs") + " parquet", DUCKDB),
+    "headline: store": Step(headline.store, 100, peers=REDIS),
 }
 
 PARTS = {
-    "ring": Step(library_parts.ring, 20, _built("bench-ring"), method="Lookups of hashed keys, with 256 virtual nodes each."),
+    "ring": Step(library_parts.ring, 20, RING, "libmemcached", "Lookups of 24-byte keys, with hashing unless said."),
     "transport": Step(
         library_parts.transport,
-        200,
-        _built("bench-transport") + " built-nio",
+        60,
+        TRANSPORT,
         method="Echo servers, with one message in flight on each connection.",
     ),
     "paxos": Step(
@@ -136,6 +140,13 @@ PARTS = {
         _built("cold-actors"),
         method="Indexes, the archive and watches on three nodes with 32 shards; CPU time includes the callers.",
     ),
+    "width": Step(
+        width_part.measure,
+        300,
+        _built("width"),
+        REDIS,
+        "Each feature beside a peer or a plain operation of its kind; CPU time includes all nodes and callers.",
+    ),
     "mapreduce": Step(
         library_parts.mapreduce,
         120,
@@ -173,8 +184,9 @@ PARTS = {
 
 STEPS = HEADLINE | PARTS
 # The parts that print a table of their own.
-MARKDOWN = {part.PART: part.markdown for part in (ladder_part, tables_part, swift_jobs_part)}
+MARKDOWN = {part.PART: part.markdown for part in (ladder_part, tables_part, swift_jobs_part, width_part)}
 _JUDGED = (
+    headline,
     store_parts,
     scaling_part,
     swift_parts,

@@ -137,12 +137,13 @@ class Progress:
     def _show(self, name: str, figures: list[Figure], remark: str) -> None:
         lines = []
         if name in HEADLINE:
-            lines = [f"{headline.line(row)}{self._time_left()}".rstrip() for row in headline.table(figures)[1:]]
+            rows = headline.table(figures, {name: remark} if remark else {})[1:]
+            lines = [f"{headline.line(row)}{self._time_left()}".rstrip() for row in rows]
         elif figures and name in MARKDOWN:
             lines = [MARKDOWN[name](figures)]
         else:
             lines = [tables.text(tables.of_figures(own)) for own in tables.by_metric(self._run, name).values()]
-        lines += [f"{name}: {remark}"] if remark else []
+        lines += [f"{name}: {remark}"] if remark and name not in HEADLINE else []
         if name in HEADLINE and not set(self._run.pending) & set(HEADLINE):
             lines.append(headline.METHOD + "\n")
         print("\n".join(lines), file=self._screen, flush=True)

@@ -153,7 +153,7 @@ def _actors(run: Run) -> str:
 
 BLOCKS: dict[str, Callable[[Run], str]] = {
     "machine": _machine,
-    "headline": lambda run: tables.markdown(headline.table(run.figures)),
+    "headline": lambda run: tables.markdown(headline.table(run.figures, run.remarks)),
     "ring": lambda run: _by_system("Nanoseconds per lookup", _select(run, "ring")),
     "transport": lambda run: _by_system("Messages per second", _select(run, "transport", RATE)),
     "paxos": lambda run: _by_system("Operations per second", _select(run, "paxos", RATE)),

@@ -8,6 +8,7 @@ from itertools import cycle
 import headline
 import matplotlib
 import tables
+import width_part
 from figures import HIGHER_IS_BETTER, OWN_NAME, RATIO, Figure, Run, distinct, number
 from matplotlib.figure import Figure as Canvas
 from matplotlib.patches import Patch
@@ -84,7 +85,7 @@ def _table(table: tables.Table) -> str:
 def page(run: Run, old: Run | None, methods: dict[str, str]) -> str:
     """`methods` describes each part."""
     parts = distinct(figure.part for figure in run.figures if figure.part != headline.PART)
-    rows = headline.table(run.figures)
+    rows = headline.table(run.figures, run.remarks)
     blocks = [
         f"<!doctype html><html lang=en><meta charset=utf-8><title>Cyclades benchmarks</title><style>{STYLE}</style>",
         "<h1>Cyclades benchmarks</h1>",
@@ -99,6 +100,10 @@ def page(run: Run, old: Run | None, methods: dict[str, str]) -> str:
     ]
     for part in parts:
         blocks.append(f"<h2 id={part}>{part}</h2><p>{html.escape(methods[part])}</p>")
+        if part == width_part.PART:
+            # Too many rows for a plot.
+            blocks += map(_table, width_part.by_area(run.figures))
+            continue
         metrics = tables.by_metric(run, part)
         for metric in sorted(metrics, key=lambda name: name != RATIO):
             data = base64.b64encode(plot(metrics[metric], metric).encode()).decode()

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target, summary
+from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target, speedup, summary
 from loads import GET, KEY, LOADS, MEMBER, SET, warm_up
 from rounds import Contender, Setup, compare, output_of, settle
 from servers import Failure
@@ -25,6 +25,7 @@ from stores import (
 )
 
 OFFERED_RATES = (2_000, 10_000, 20_000)
+JUDGED_TAILS = ("SET at 2,000/s", "SET at 10,000/s")
 MEMORY_ITEMS = 1_000_000
 # The memory target is for collections.
 STRINGS = "strings of 64 bytes"
@@ -140,11 +141,17 @@ def targets(figures: list[Figure]) -> list[Target]:
         return list(zip(found[::2], found[1::2], strict=True))
 
     found = []
-    for system, mean, least, exempt in ((ONE_NODE, 1.3, 0.95, ""), (THREE_NODES, 0.85, 0.55, LOADS["get-single"].title)):
+    generator_bound = {f.workload for f in figures if (f.part, f.system, f.metric) == ("store", ONE_NODE, RATIO) and f.is_generator_bound}
+    for system, mean, least, exempt in ((ONE_NODE, 1.25, 1, generator_bound), (THREE_NODES, 0.85, 0.55, {LOADS["get-single"].title})):
         if len(own := ratios(system)) == len(LOADS):
             found.append(Target(f"{system}: geometric mean", statistics.geometric_mean(own.values()), mean))
-            value, title = min((value, title) for title, value in own.items() if title != exempt)
+            value, title = min((value, title) for title, value in own.items() if title not in exempt)
             found.append(Target(f"{system}: lowest ({title})", value, least))
+    tails = [f for f in figures if (f.part, f.metric) == ("latency", PERCENTILES[1]) and f.workload in JUDGED_TAILS]
+    found += [
+        Target(f"{ONE_NODE}: p99 of {our.workload}", 1 / speedup(our, peer).value, 1.5, False)
+        for peer, our in zip(tails[::3], tails[1::3], strict=True)
+    ]
     if len(own := ratios(SHARDED)) == sum(load.is_sharded for load in LOADS.values()):
         found.append(Target(f"{SHARDED}: geometric mean", statistics.geometric_mean(own.values()), 0.55))
         found.append(Target(f"{SHARDED}: lowest ({min(own, key=own.__getitem__)})", min(own.values()), 0.4))

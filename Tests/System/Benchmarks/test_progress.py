@@ -121,14 +121,21 @@ class ProgressTests(unittest.TestCase):
         svg = report.plot([summary("ring", "load", system, RATE, [1]) for system in systems], RATE)
         self.assertEqual([system for system in systems if system not in svg], [])
 
-    def test_the_headline_pairs_turns_and_takes_the_fastest_peer(self):
+    def test_the_headline_pairs_turns_and_says_what_is_doubtful_in_the_row(self):
         def figure(system, *turns):
             return summary("typed", "sum", system, CPU_SECONDS, turns)
 
         ours = figure("Swift", 1, 4, 2)
         self.assertEqual(speedup(ours, figure("a", 2, 2, 2)).turns, [2, 0.5, 1])
-        row = headline.table(headline._row("Sum", ours, [figure("slow", 9, 9, 9), figure("fast", 2, 2, 2)]))[1]
-        self.assertEqual(row, ["Sum", "2.00 CPU s", "fast: 2.00 CPU s", "1.00 (0.50 to 2.00)"])
+        figures = headline._row("Jobs: sum", ours, headline._mean("peer", [figure("a", 1, 1, 1), figure("b", 4, 4, 4)]))
+        remarks = {"headline: jobs": "busy machine", "headline: ring": "not measured: no peer", "ring": "other"}
+        self.assertEqual(
+            headline.table(figures, remarks)[1:],
+            [
+                ["Jobs: sum", "2.00 CPU s", "peer: 2.00 CPU s", "1.00 (0.50 to 2.00); busy machine"],
+                ["ring", "", "", "not measured: no peer"],
+            ],
+        )
 
 
 class ManualTests(unittest.TestCase):

@@ -5,6 +5,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 from pathlib import Path
 from unittest import mock
@@ -71,6 +72,15 @@ class SuiteTests(unittest.TestCase):
         # The second server may have started too.
         self.assertEqual({Path(f"/proc/{pid}").exists() for pid in servers}, {False})
         self.assertEqual(list(self.folder.iterdir()), [])
+
+    def test_ctrl_c_during_the_imports_prints_nothing(self):
+        command = ["env", "--default-signal=INT", "--block-signal=INT", *BENCH, "--only", "memory", "--output", self.folder]
+        for delay in (0.02, 0.1, 0.2, 0.4, 0.8):
+            with self.subTest(delay), subprocess.Popen(command, stderr=subprocess.PIPE) as bench:
+                time.sleep(delay)
+                bench.send_signal(signal.SIGINT)
+                self.assertNotIn(b"Traceback", bench.communicate()[1])
+                self.assertEqual(bench.returncode, 130)
 
     def test_an_interrupt_during_a_spawn_leaves_no_server(self):
         peer, spawned, popen = Peer("redis-server"), [], subprocess.Popen
