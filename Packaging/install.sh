@@ -28,7 +28,8 @@ chmod 644 "$debug"
 # The stripped symbols only label Swift's metadata.
 objcopy --strip-debug --remove-section=.swift_ast --wildcard --strip-symbol='symbolic *' \
   --strip-symbol='associated conformance *' --strip-symbol='l__swift5_reflection_*' --strip-symbol='got.*' \
-  --strip-symbol='[$]s*M[ADFKVcfn]' --strip-symbol='[$]s*W[CLPV]' --strip-symbol='[$]s*T[qu]' \
+  --strip-symbol='[$]s*M[ABDFIKLPVcfnp]' --strip-symbol='[$]s*W[CLPVpz]' --strip-symbol='[$]s*T[Lqu]' \
+  --strip-symbol='[$]s*[COV]N' --strip-symbol='[$]s*MX[EMX]' --strip-symbol='[$]s*Tv_' \
   --strip-symbol='[$]s*Wvd' "$binary" "$root/bin/.cyclades.new"
 chmod 755 "$root/bin/.cyclades.new"
 # Renamed, because a running node's file cannot be overwritten.
