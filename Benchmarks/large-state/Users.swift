@@ -49,7 +49,7 @@ struct Users<Table: UserTable>: ReplicatedState, Codable {
   /// - `term` gives the leader's fencing token.
   @MainActor static func serve(_ configuration: ReplicatedConfiguration) async throws {
     let replica = try await Replicated.start(Self(), configuration)
-    var (writer, watcher): (Task<Duration, any Error>?, Task<Void, Never>?)
+    var (writer, watcher): (Task<Duration, any Error>?, Task<Void, any Error>?)
     try await answerLines { verb, count in
       switch verb {
       case "fill":
