@@ -41,7 +41,7 @@ def by_area(figures: list[Figure]) -> list[tables.Table]:
     """A table for each area, with a column for each interface."""
     own = [figure for figure in figures if figure.part == PART]
     cells = {
-        (cost.workload, cost.system): f"{number(cost.value)} ({gap.value:.1f}×)"
+        (cost.workload, cost.system): f"{number(cost.value)} ({number(gap.value)}×)"
         for cost, gap in zip(own[::2], own[1::2], strict=True)
     }
     plains = {figure.workload: figure.process for figure in own}
