@@ -48,7 +48,7 @@ final class Log: FileCompletion {
   private static let zeroChunk = 1 << 20
   /// For writes of this size, writing zeros first costs more than the metadata that it saves.
   private static let appendedBytesMin = 192 << 10
-  /// Zeros delay the writes beside them by milliseconds, so they follow only a pause of this many nanoseconds.
+  /// Zeros delay the writes beside them by milliseconds, so they follow only pauses of this many nanoseconds.
   /// A busier log soon reuses its segments.
   private static let zeroingPauseMin: UInt64 = 10_000_000
   /// Batching stops waiting for a write that takes longer than this, in nanoseconds.
@@ -95,6 +95,8 @@ final class Log: FileCompletion {
   /// When the last write ended, in nanoseconds of the reactor's clock.
   private(set) var idleSince: UInt64 = 0
   private var zeroing = false
+  /// How many writes in a row have followed a pause.
+  private var pauseCount = 0
   private var failed = false
   private var isStopping = false
   private var isClosed = false
@@ -244,9 +246,9 @@ final class Log: FileCompletion {
     head += byteCount
     preparedThrough = max(preparedThrough, head)
     typicalWriteBytes += (min(byteCount, Log.zeroChunk) - typicalWriteBytes) / 16
-    if typicalWriteBytes < Log.appendedBytesMin, writingSince &- idleSince >= Log.zeroingPauseMin {
-      zeroAhead(segment)
-    }
+    pauseCount = writingSince &- idleSince >= Log.zeroingPauseMin ? pauseCount + 1 : 0
+    // After a single pause, a burst may be beginning.
+    if typicalWriteBytes < Log.appendedBytesMin, pauseCount > 2 { zeroAhead(segment) }
     if hasPendingPromise {
       hasPendingPromise = false
       superblockPending = true
