@@ -163,7 +163,7 @@ sanitize-tables: build parquet ## Run SEEDS random jobs on tables, with their C 
 tables: build parquet built-all-tests ## Test SEEDS random tables in all formats, also in typed jobs, and Parquet against pyarrow, DuckDB and Spark.
 	@.ci/setup engines "$(TOOLS)/engines"
 	CYCLADES=.build/release/cyclades CYCLADES_PARQUET=$(abspath .build/release/parquet) \
-	  ROW_SHAPES=$(EXAMPLES)/RowShapes $(TABLE_TESTS) default_forms other_programs parquet_files row_shapes stored_types \
+	  ROW_SHAPES=$(EXAMPLES)/SystemRowShapes $(TABLE_TESTS) default_forms other_programs parquet_files row_shapes stored_types \
 	  test_random_tables typed_tables $(if $(PARQUET_TESTING),parquet_testing)
 	CYCLADES_PARQUET=$(abspath .build/release/parquet) $(RUN_TESTS) --filter PlainRecordTests
 
