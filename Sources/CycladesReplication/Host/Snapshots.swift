@@ -173,19 +173,28 @@ final class Snapshots: SnapshotWriterOwner {
   func release(runsOutside current: [ShardRuns], of group: Int, now: UInt64) {
     // This one may make the room that another group's has lacked.
     guard writer == nil, now >= writeAgainAt || lackedRoom && fits(bytesToWrite(group)),
-      let snapshot = stored[group]
+      isReleaseDue(runsOutside: current, of: group)
     else { return }
+    write(group, now, evenIfCovered: true)
+  }
+
+  /// Whether a run will stay on the disk after a merge, because of a snapshot that is already due to be replaced.
+  func delaysRelease(of run: Run, among current: [ShardRuns], of group: Int) -> Bool {
+    stored[group]?.runs.contains { $0.run.info == run.info } == true
+      && isReleaseDue(runsOutside: current, of: group)
+  }
+
+  private func isReleaseDue(runsOutside current: [ShardRuns], of group: Int) -> Bool {
+    guard let snapshot = stored[group] else { return false }
     let dead = snapshot.runs.filter { named in
       let owner = current.first { $0.shard == named.shard ?? group }
       return owner?.machine.runs.all.contains { $0.info == named.run.info } != true
     }.map(\.run)
     let deadBytes = dead.reduce(0) { $0 + $1.info.byteCount }
     let sealedBytes = space.isShort ? snapshot.byteCount - 2 * bytesToWrite(group) : 0
-    if deadBytes > (space.isShort ? 1 : 4) * snapshot.byteCount || sealedBytes > space.reserve / 16
-      || dead.contains(where: { $0.health != .intact })
-    {
-      write(group, now, evenIfCovered: true)
-    }
+    return deadBytes > (space.isShort ? 1 : 4) * snapshot.byteCount
+      || sealedBytes > space.reserve / 16
+      || dead.contains { $0.health != .intact }
   }
 
   /// Continues or gives up a snapshot that waits for runs, after the write of one has ended.

@@ -38,7 +38,9 @@ final class HeadWriter: FileCompletion {
   /// Allocates the segment up to `end` without spending ballast; false if the disk has no room.
   func allocateIfFree(through end: Int, segmentBytes: Int) -> Bool {
     if end <= allocatedThrough { return true }
-    let range = allocatedThrough..<max(end, min(end + Self.allocatedAheadBytes, segmentBytes))
+    // On a short disk, that room may be the last for a snapshot.
+    let ahead = Self.allocatedAheadBytes / (ballast.isDiskShort ? 32 : 1)
+    let range = allocatedThrough..<max(end, min(end + ahead, segmentBytes))
     guard !ballast.isInUse, ballast.allocateIfFree(range, of: segment.descriptor) else {
       return false
     }

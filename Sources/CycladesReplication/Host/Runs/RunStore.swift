@@ -271,9 +271,21 @@ final class RunStore: SnapshotWriterOwner {
       let byteCount = min(
         inputs.reduce(0) { $0 + $1.info.byteCount },
         merge.info.compacts ? machine.compactedByteCount : .max)
-      if hasRoom(toMerge: byteCount, compacts: merge.info.compacts) {
+      if !awaitsSnapshot(inputs, of: own.shard),
+        hasRoom(toMerge: byteCount, compacts: merge.info.compacts)
+      {
         start(.merge(merge, byteCount: byteCount), id, merge)
       }
+    }
+  }
+
+  /// One snapshot keeps the inputs of all shards of a group. On a full disk, further merges would take its room.
+  private func awaitsSnapshot(_ inputs: some Sequence<Run>, of shard: Int) -> Bool {
+    guard host.snapshots.space.isFull,
+      let largest = inputs.max(by: { $0.info.byteCount < $1.info.byteCount })
+    else { return false }
+    return owners(of: shard).contains {
+      host.snapshots.delaysRelease(of: largest, among: $0.replica.shardRuns, of: $0.replica.index)
     }
   }
 
