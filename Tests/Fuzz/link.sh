@@ -20,4 +20,4 @@ mapfile -t objects < <(find "$scratch"/debug/*.build -name '*.o')
 swiftc -g -package-name "$(basename "$PWD" | tr -c '[:alnum:]\n' _ | tr '[:upper:]' '[:lower:]')" \
   -parse-as-library -swift-version 6 -sanitize=fuzzer,address -suppress-warnings \
   -enable-experimental-feature Lifetimes -I "$scratch/debug/Modules" "${modules[@]}" \
-  "$@" "${objects[@]}" -lxxhash -luring -o "$output"
+  "$@" "${objects[@]}" -lxxhash -luring -lssl -lcrypto -o "$output"
