@@ -16,6 +16,9 @@ struct Sealer {
 
   private static let auditDelay = Duration.seconds(30)
   private static let compactionInterval = Duration.seconds(1)
+  /// How much longer a compaction waits for the merge of the last one. Each adds a file, and all shards together
+  /// could add them faster than a short disk takes them.
+  private static let mergeWait = Duration.seconds(10)
   private static let partBytesMax = 1 << 20
 
   init(_ gate: OutputGate, _ state: ActorShard) {
@@ -53,7 +56,9 @@ struct Sealer {
     guard budget.sealBytes != nil,
       machine.state.runs.sealCount == sealCount
     else { return }
-    if let compacts = Self.dueSeal(machine, budget), !compacts || now >= compactAt {
+    if let compacts = Self.dueSeal(machine, budget),
+      !compacts || now >= compactAt + (machine.state.runs.awaitsCompaction ? Self.mergeWait : .zero)
+    {
       if compacts { compactAt = now + Self.compactionInterval }
       sealCount += 1
       auditAt = nil

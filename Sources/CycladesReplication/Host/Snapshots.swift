@@ -178,10 +178,12 @@ final class Snapshots: SnapshotWriterOwner {
     write(group, now, evenIfCovered: true)
   }
 
-  /// Whether a run will stay on the disk after a merge, because of a snapshot that is already due to be replaced.
-  func delaysRelease(of run: Run, among current: [ShardRuns], of group: Int) -> Bool {
-    stored[group]?.runs.contains { $0.run.info == run.info } == true
-      && isReleaseDue(runsOutside: current, of: group)
+  /// The runs of the snapshots that are due to be replaced. Merging them frees nothing before that.
+  func runsAwaitingRelease() -> Set<RunInfo> {
+    let due = host.held.filter {
+      isReleaseDue(runsOutside: host.replica($0)?.shardRuns ?? [], of: $0)
+    }
+    return Set(due.flatMap { stored[$0]?.runs.map(\.run.info) ?? [] })
   }
 
   private func isReleaseDue(runsOutside current: [ShardRuns], of group: Int) -> Bool {

@@ -257,6 +257,8 @@ final class RunStore: SnapshotWriterOwner {
     let due = shards.filter {
       !$0.hasLeft && !merging.contains($0.shard) && now >= mergeAgainAt[$0.shard] ?? 0
     }
+    // Measuring takes time for each run, and there may be hundreds of them and dozens of merges without room.
+    var pinned: Set<RunInfo>?
     for own in due.sorted(by: { $0.machine.runs.count > $1.machine.runs.count }) {
       let machine = own.machine
       guard mergeCount < mergesMax,
@@ -271,28 +273,23 @@ final class RunStore: SnapshotWriterOwner {
       let byteCount = min(
         inputs.reduce(0) { $0 + $1.info.byteCount },
         merge.info.compacts ? machine.compactedByteCount : .max)
-      if !awaitsSnapshot(inputs, of: own.shard),
-        hasRoom(toMerge: byteCount, compacts: merge.info.compacts)
+      if pinned == nil {
+        host.snapshots.measureSpace(now)
+        pinned = host.snapshots.space.isFull ? host.snapshots.runsAwaitingRelease() : []
+      }
+      // One snapshot keeps the inputs of all shards of a group, and further merges would take its room.
+      let largest = inputs.max { $0.info.byteCount < $1.info.byteCount }!
+      if !pinned!.contains(largest.info), hasRoom(toMerge: byteCount, compacts: merge.info.compacts)
       {
         start(.merge(merge, byteCount: byteCount), id, merge)
+        pinned = nil
       }
-    }
-  }
-
-  /// One snapshot keeps the inputs of all shards of a group. On a full disk, further merges would take its room.
-  private func awaitsSnapshot(_ inputs: some Sequence<Run>, of shard: Int) -> Bool {
-    guard host.snapshots.space.isFull,
-      let largest = inputs.max(by: { $0.info.byteCount < $1.info.byteCount })
-    else { return false }
-    return owners(of: shard).contains {
-      host.snapshots.delaysRelease(of: largest, among: $0.replica.shardRuns, of: $0.replica.index)
     }
   }
 
   /// Its inputs are deleted only after the next flushes and a snapshot, so it must leave room for those.
   /// A compaction may spend a part of the ballast, because it gives more back.
   private func hasRoom(toMerge byteCount: Int, compacts: Bool) -> Bool {
-    host.snapshots.measureSpace(host.now)
     let space = host.snapshots.space
     let left = space.free - byteCount - (space.snapshotBytes - usage.mergeBytes)
     let isUrgent = compacts && gauge.level == .exhausted
@@ -333,7 +330,8 @@ final class RunStore: SnapshotWriterOwner {
     counters[shard, default: .init()].writtenBytes += file.byteCount
     progressAt = host.now
     startFlushes(host.now)
-    startMerges(host.now)
+    // On a short disk flushes go first, because the snapshot that makes room waits for them.
+    if jobs.count == mergeCount || !host.snapshots.space.isShort { startMerges(host.now) }
   }
 
   func notWritten(_ id: SnapshotID, _ error: ReplicationError) {
