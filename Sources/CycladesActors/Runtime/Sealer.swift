@@ -27,9 +27,11 @@ struct Sealer {
   }
 
   /// Whether a seal is due, and if so whether it is to compact the runs.
-  static func dueSeal(_ machine: TypedMachine<ActorShard>, _ budget: StorageBudget) -> Bool? {
+  static func dueSeal(
+    _ machine: TypedMachine<ActorShard>, _ budget: StorageBudget, mayCompact: Bool = true
+  ) -> Bool? {
     guard let sealBytes = budget.sealBytes else { return nil }
-    if let cold = machine.state.cold {
+    if mayCompact, let cold = machine.state.cold {
       // A compaction rewrites all that is left, so it waits for much garbage while there is room.
       let isShort = budget.diskLevel >= .short
       let deleted = cold.peakByteCount - cold.byteCount
@@ -56,9 +58,9 @@ struct Sealer {
     guard budget.sealBytes != nil,
       machine.state.runs.sealCount == sealCount
     else { return }
-    if let compacts = Self.dueSeal(machine, budget),
-      !compacts || now >= compactAt + (machine.state.runs.awaitsCompaction ? Self.mergeWait : .zero)
-    {
+    let wait = machine.state.runs.awaitsCompaction ? Self.mergeWait : .zero
+    // A full buffer is sealed meanwhile too, or it would outgrow its budget.
+    if let compacts = Self.dueSeal(machine, budget, mayCompact: now >= compactAt + wait) {
       if compacts { compactAt = now + Self.compactionInterval }
       sealCount += 1
       auditAt = nil

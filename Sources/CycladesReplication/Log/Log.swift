@@ -46,11 +46,6 @@ final class Log: FileCompletion {
   }
 
   private static let zeroChunk = 1 << 20
-  /// For writes of this size, writing zeros first costs more than the metadata that it saves.
-  private static let appendedBytesMin = 192 << 10
-  /// Zeros delay the writes beside them by milliseconds, so they follow only pauses of this many nanoseconds.
-  /// A busier log soon reuses its segments.
-  private static let zeroingPauseMin: UInt64 = 10_000_000
   /// Batching stops waiting for a write that takes longer than this, in nanoseconds.
   private static let batchWaitMax: UInt64 = 2_000_000
 
@@ -86,8 +81,6 @@ final class Log: FileCompletion {
   private var spareRecords: [LogRecord] = []
   private var slices: [Bytes] = []
   private var inFlightBytes = 0
-  /// A moving average.
-  private var typicalWriteBytes = 0
   private(set) var commitWait = CommitWait()
   private(set) var monitor = DiskMonitor()
   private var writing = false
@@ -95,8 +88,7 @@ final class Log: FileCompletion {
   /// When the last write ended, in nanoseconds of the reactor's clock.
   private(set) var idleSince: UInt64 = 0
   private var zeroing = false
-  /// How many writes in a row have followed a pause.
-  private var pauseCount = 0
+  private var zeroFill = ZeroFillPolicy()
   private var failed = false
   private var isStopping = false
   private var isClosed = false
@@ -245,10 +237,8 @@ final class Log: FileCompletion {
     }
     head += byteCount
     preparedThrough = max(preparedThrough, head)
-    typicalWriteBytes += (min(byteCount, Log.zeroChunk) - typicalWriteBytes) / 16
-    pauseCount = writingSince &- idleSince >= Log.zeroingPauseMin ? pauseCount + 1 : 0
-    // After a single pause, a burst may be beginning.
-    if typicalWriteBytes < Log.appendedBytesMin, pauseCount > 2 { zeroAhead(segment) }
+    zeroFill.noteWrite(byteCount: byteCount, afterPause: writingSince &- idleSince)
+    if zeroFill.isWorthwhile { zeroAhead(segment) }
     if hasPendingPromise {
       hasPendingPromise = false
       superblockPending = true
