@@ -22,6 +22,8 @@ RETENTION_DAYS = 20
 # Each week adds so many chores, and removes those that have waited for three.
 ARRIVALS = 400
 FILLER = 1_000_000
+# What docs/apps/actor-storage.md tells users to give a node with a small budget.
+MEMORY_MAX = 256 << 20
 
 
 class Year:
@@ -130,12 +132,16 @@ def main():
     with Processes() as processes:
         year = Year(processes, options)
         faults = [year.fill_all_disks, year.restart_node_and_archiver, year.damage_runs, year.fill_one_disk]
-        # It fills the retention, and the pools of memory.
+        # Reused buffers and glibc's arenas keep their peaks, and one burst reaches only some of them.
+        for _ in range(2):
+            year.fill_all_disks()
+        # This fills the retention too.
         year.live_a_month(faults[0])
         months = []
         for month in range(1, options.months + 1):
             months.append(year.live_a_month(faults[month % 4] if month < options.months else None))
             print(f"month {month}:", ", ".join(f"{name} {value:,.2f}" for name, value in months[-1].items()), flush=True)
+            assert months[-1]["memory"] <= MEMORY_MAX, "the node needs more memory than the manual says"
         for name, factor in {"seconds": 3, "copies": 2, "requests": 1.5, "memory": 1.5, "disk": 2, "archive": 2}.items():
             assert months[-1][name] <= factor * months[0][name], f"{name} has grown"
     print(f"{options.months} months match the model, and their costs are flat")
