@@ -5,8 +5,8 @@ import Foundation
 private let callerCount = 256
 
 /// A node for Tests/System/Actors/backups.py. Its environment has FOUNDERS and SHARDS, and may have RESTORE,
-/// MEMORY and CERTIFICATES. It answers `open`, `load`, `backup FOLDER`, `make ARCHIVE SECONDS FOLDER`,
-/// `archive FOLDER`, `totals [OUTPUT]`, `totals-at ARCHIVE SECONDS` and `audit`.
+/// MEMORY and CERTIFICATES. It answers `open`, `load [CALLERS]`, `backup FOLDER`,
+/// `make ARCHIVE SECONDS FOLDER`, `archive FOLDER`, `totals [OUTPUT]`, `totals-at ARCHIVE SECONDS` and `audit`.
 func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
   let environment = ProcessInfo.processInfo.environment
   let founders = Int(environment["FOUNDERS"]!)!
@@ -28,7 +28,8 @@ func serveBackups(node: Int, folder: String, addresses: [String]) async throws {
     do {
       switch words[0] {
       case "open": try await open(Int(words[1])!, in: cluster)
-      case "load": for _ in 0..<8 { Task { await moveMoney(cluster) } }
+      case "load":
+        for _ in 0..<(words.count > 1 ? Int(words[1])! : 8) { Task { await moveMoney(cluster) } }
       case "backup": try await cluster.backUp(to: String(words[1]))
       case "archive": try await cluster.archive(to: String(words[1]))
       case "make":

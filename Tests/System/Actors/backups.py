@@ -190,15 +190,18 @@ class BackupTest(unittest.TestCase):
         archive = self.folder / "archive"
         archiver = self.follow(bank, archive)
         self.command("backup", *bank.connect, "--follow", "--output", self.folder / "second", failing="another archiver")
+        # A call costs more as its account's history grows. More callers would saturate the unoptimised nodes until a
+        # round trip outlasts the longest hold, and the five seconds are promised only for a healthy cluster.
+        load = "load 2"
         for node in bank.nodes:
-            bank.do(node, "load")
+            bank.do(node, load)
         for victim in (1, 2, None, 3):
             time.sleep(4)
             if victim:
                 bank.restart(victim)
             else:
                 bank.boot(4)
-            bank.do(victim or 4, "load")
+            bank.do(victim or 4, load)
             self.await_mark(archiver)
         time.sleep(8)
         # The first copy starts over if a leader changes meanwhile. The faults come after it.
