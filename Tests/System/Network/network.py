@@ -108,15 +108,18 @@ class OneShard(LabTest):
             self.await_service(LAB.machines)
 
     def test_each_broken_link(self):
+        def complaint(machine):
+            check = [CYCLADES, "status", "--check", "--all-nodes", f"--connect={host(machine)}:7101"]
+            return subprocess.run(check, capture_output=True, text=True, timeout=60, check=False).stderr
+
         self.found()
         for machine, other in ((1, 2), (2, 3), (3, 1)):
             LAB.cut(machine, [other])
             self.await_service(LAB.machines)
             wait_for(lambda: all(probe(each, "/readyz") == 200 for each in LAB.machines), "readiness", 10)
             wait_for(lambda: all(probe(each, "/restartz") == 503 for each in LAB.machines), "the warning", 10)
-            check = [CYCLADES, "status", "--check", "--all-nodes", f"--connect={host(6 - machine - other)}:7101"]
-            result = subprocess.run(check, capture_output=True, text=True, timeout=60, check=False)
-            self.assertIn("broken links", result.stderr)
+            # Leaders are still moving, and the check names a shard that is between two of them instead.
+            wait_for(lambda third=6 - machine - other: "broken links" in complaint(third), "the check's warning", 10)
             LAB.heal()
         wait_for(lambda: all(probe(each, "/restartz") == 200 for each in LAB.machines), "direct links", 30)
 
