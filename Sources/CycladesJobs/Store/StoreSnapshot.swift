@@ -4,6 +4,7 @@ internal import CycladesReplication
 internal import CycladesRing
 internal import CycladesStatus
 internal import CycladesStore
+internal import CycladesSupport
 internal import CycladesTransport
 internal import FoundationEssentials
 internal import Logging
@@ -87,6 +88,9 @@ struct StoreSnapshot {
     } catch let error as MapReduceError {
       throw error
     } catch {
+      if let cause = fileErrorText(error) {
+        throw MapReduceError(.input, "cannot copy input '\(place)' to \(folder.path): \(cause)")
+      }
       throw MapReduceError(.input, "cannot read input '\(place)'", cause: error)
     }
   }

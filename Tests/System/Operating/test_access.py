@@ -170,6 +170,9 @@ class UsersTest(NodeTest):
         for name in ("user-edits", "user-edits-copy"):
             (node.data / name).write_text("{")
         self.assertIn("it is damaged", self.run_program(*node.command(CYCLADES, *node.flags), code=1))
+        (node.data / "user-edits-copy").unlink()
+        (node.data / "user-edits-copy").mkdir()
+        self.assertIn("user-edits-copy: Is a directory. ", self.run_program(*node.command(CYCLADES, *node.flags), code=1))
 
 
 class ShardedUsersTest(UsersTest):

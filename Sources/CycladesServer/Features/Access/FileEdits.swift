@@ -27,7 +27,8 @@ struct FileEdits {
         } catch let error as CocoaError where error.code == .fileReadNoSuchFile {
           continue
         } catch {
-          problem = "cannot read \(path): \(error is DecodingError ? "it is damaged" : "\(error)")"
+          let cause = error is DecodingError ? "it is damaged" : fileErrorText(error) ?? "\(error)"
+          problem = "cannot read \(path): \(cause)"
         }
       }
       guard let problem else { return nil }

@@ -140,8 +140,7 @@ package struct BackupCommand: AsyncParsableCommand {
 /// Turns a Foundation write error into a message that names the path; returns other errors
 /// unchanged.
 package func writeFailure(_ error: any Error, _ path: String) -> any Error {
-  guard let failure = error as? CocoaError else { return error }
-  let isFull = failure.code == .fileWriteOutOfSpace
-  return CommandFailure(
-    "cannot write to \(path): \(isFull ? "the disk is full" : "\(failure)")")
+  let isFull = (error as? CocoaError)?.code == .fileWriteOutOfSpace
+  guard let cause = isFull ? "the disk is full" : fileErrorText(error) else { return error }
+  return CommandFailure("cannot write to \(path): \(cause)")
 }
