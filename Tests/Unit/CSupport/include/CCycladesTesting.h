@@ -40,3 +40,7 @@ void cyc_testing_let_go(int child);
 
 /// Raises this process's soft limit of descriptors, as far as the hard one allows.
 bool cyc_testing_raise_descriptor_limit(uint64_t limit);
+
+/// Plays 64 waits of a reactor, from the lowest bit on, of which those with a set bit are brief.
+/// Returns the bits of those in which it would busy-poll.
+uint64_t cyc_testing_polled_waits(uint64_t brief);
