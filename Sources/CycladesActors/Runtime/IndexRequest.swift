@@ -28,6 +28,8 @@ struct IndexRequest: Codable {
   var countMax: Int
   /// Further shards. Those that have the same leader are merged into the page. It needs cluster version 9.
   var shards: ShardSet?
+  /// For all of those shards together.
+  var totalMax: Int?
   /// For the lookup of a unique value: the key of its `UniqueClaim`, which is in the shard that is asked.
   var claim: ExactString?
 
@@ -63,7 +65,7 @@ struct IndexRequest: Codable {
       guard let own = replicas.first?.machine else { return answer(nil) }
       let read = replicas.map(\.shard)
       for (_, machine) in replicas {
-        guard let reason = incompleteness(in: machine.state, runtime) else { continue }
+        guard let reason = incompleteness(in: machine, runtime) else { continue }
         return answer(CallResult.failure(.indexIncomplete, reason).encoded)
       }
 
@@ -104,28 +106,25 @@ struct IndexRequest: Codable {
     _ read: [UInt32], _ runtime: ActorRuntime, _ witness: Witness?,
     failed: @escaping (SmallBytes?) -> Void, _ done: @escaping (Page) -> Void
   ) {
-    var merged = Page(rows: [], shards: shards.map { _ in ShardSet(read) })
+    var merged = MergedRows(range, countMax: totalMax)
     var waiting = 1
     var hasFailed = false
     func add(_ page: Page?) {
-      merged.rows += page?.rows ?? []
-      if let rest = page?.rest, merged.rest.map(rest.begins(before:)) ?? true { merged.rest = rest }
+      if let page { merged.add(page.rows, leaving: page.rest) }
       waiting -= 1
       guard waiting == 0, !hasFailed else { return }
-      if read.count > 1 {
-        if let rest = merged.rest { merged.rows.removeAll(where: rest.contains) }
-        merged.rows.sort(by: range.reaches)
-      }
-      done(merged)
+      done(Page(rows: merged.rows, rest: merged.rest, shards: shards.map { _ in ShardSet(read) }))
     }
+    var part = self
     for shard in read {
       guard let machine = runtime.access.machine(of: shard) else {
         return exchange(&hasFailed, with: true) ? () : failed(nil)
       }
-      guard machine.state.mayHaveIndexRows(in: range) else { continue }
+      part.range = merged.covered
       let state = machine.state
+      guard state.mayHaveIndexRows(in: part.range) else { continue }
       waiting += 1
-      search(state, in: shard, runtime, witness: witness) {
+      part.search(state, in: shard, runtime, witness: witness) {
         if !exchange(&hasFailed, with: true) { failed($0) }
       } done: {
         add($0)
@@ -181,9 +180,12 @@ struct IndexRequest: Codable {
     return rest
   }
 
-  private func incompleteness(in state: ActorShard, _ runtime: ActorRuntime) -> String? {
+  /// It takes the machine, because copying a shard's value retains dozens of objects.
+  private func incompleteness(in machine: TypedMachine<ActorShard>, _ runtime: ActorRuntime)
+    -> String?
+  {
     guard let type, let index else { return nil }
-    let entry = state.indexes?.catalog.types[type]
+    let entry = machine.state.indexes?.catalog.types[type]
     if entry?.complete.contains(index) == true { return nil }
     guard runtime.indexes[type]?.contains(where: { $0.id == index }) == true else {
       return
@@ -193,8 +195,7 @@ struct IndexRequest: Codable {
       return "its fill has not begun. Retry later"
     }
     if let problem = fill.problem { return "it cannot be filled because of \(problem)" }
-    return
-      "it has \(fill.visitedCount) of this shard's \(state.countByType[type.text] ?? 0) actors. "
-      + "Retry later"
+    let count = machine.state.countByType[type.text] ?? 0
+    return "it has \(fill.visitedCount) of this shard's \(count) actors. Retry later"
   }
 }

@@ -9,10 +9,7 @@ import HeapModule
 struct IndexMerge: Sendable {
   /// What the shards send of the rows.
   enum Content {
-    case keys
-    /// Of which so many are wanted from all leaders together.
-    case states(countMax: Int)
-    case count
+    case keys, states, count
   }
 
   typealias Row = (key: [UInt8], state: StoredState?)
@@ -38,7 +35,9 @@ struct IndexMerge: Sendable {
   private let cluster: ActorCluster
   private let name: String
   private let first: IndexRequest
-  private var content: Content
+  private let content: Content
+  /// How many rows are wanted from all leaders together; `nil` for all.
+  private var wanted: Int?
   /// With `Content.count`, the rows so far.
   private(set) var count = 0
   private var sources: [Source] = []
@@ -49,8 +48,12 @@ struct IndexMerge: Sendable {
   /// A small index is filled within this time, so that a query right after a start does not fail.
   private static let fillWaitMax = Duration.seconds(5)
 
-  init(_ request: IndexRequest, _ content: Content, name: String, in cluster: ActorCluster) {
+  init(
+    _ request: IndexRequest, _ content: Content, wanted: Int?, name: String,
+    in cluster: ActorCluster
+  ) {
     self.content = content
+    self.wanted = wanted
     self.cluster = cluster
     self.name = name
     first = request
@@ -72,9 +75,7 @@ struct IndexMerge: Sendable {
       !due.isEmpty
     {
       for (index, page) in try await fetch(due, waitMax: waitMax) { take(page, from: index) }
-      if case .states(let countMax) = content {
-        content = .states(countMax: min(2 * countMax, IndexRequest.mergedCountMax))
-      }
+      wanted = wanted.map { min(2 * $0, IndexRequest.mergedCountMax) }
     }
     if asksAll { cluster.completeIndexes.note(first, at: cluster.now) }
   }
@@ -167,6 +168,7 @@ struct IndexMerge: Sendable {
   {
     var request = request
     if others.count > 1 || request.claim != nil { request.shards = ShardSet(others) }
+    if others.count > 1, request.claim == nil { request.totalMax = share(ofShards: others.count) }
     let shard = Int(shard)
     var waited = Duration.zero
     while true {
@@ -190,6 +192,14 @@ struct IndexMerge: Sendable {
     }
   }
 
+  /// A leader's part of the wanted rows. With two standard deviations, it seldom needs a second page.
+  private func share(ofShards count: Int) -> Int? {
+    guard let wanted else { return nil }
+    let share = Double(count) / Double(cluster.options.shards)
+    let mean = Double(wanted) * share
+    return min(wanted, Int(mean + 2 * (mean * (1 - share)).squareRoot()) + 1)
+  }
+
   private nonisolated(nonsending) func ask(_ request: IndexRequest, of shard: Int) async throws
     -> Page
   {
@@ -198,11 +208,9 @@ struct IndexMerge: Sendable {
       let call = Request(actor: .shard(shard), invocation: try request.invocation())
       return (try await cluster.submit(call, to: shard).decoded(droppingUnknownFields: true), [])
     case .count: return (try await cluster.read(.count(request), of: shard), [])
-    case .states(let wanted):
-      // Each state may cost a read. The leader's share and two standard deviations seldom need a second page.
-      let share = Double(request.shards?.shards.count ?? 1) / Double(cluster.options.shards)
-      let mean = Double(wanted) * share
-      let countMax = min(wanted, Int(mean + 2 * (mean * (1 - share)).squareRoot()) + 1)
+    case .states:
+      // Each state may cost a read.
+      let countMax = share(ofShards: request.shards?.shards.count ?? 1) ?? request.countMax
       var states: [StoredState] = []
       let header: IndexRequest.Page = try await cluster.read(
         .states(request, countMax: countMax), of: shard

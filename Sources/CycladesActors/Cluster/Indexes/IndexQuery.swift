@@ -115,7 +115,8 @@ struct IndexQuery<Value: IndexValue>: Sendable {
       if merge == nil {
         let estimate = 256
         (query, merge) = try await query.begin(
-          withStates ? .states(countMax: estimate) : .keys, countEstimate: estimate)
+          withStates ? .states : .keys, countEstimate: estimate,
+          wanted: withStates ? estimate : nil)
       }
       return try await merge!.next().map(query.entry)
     }
@@ -124,7 +125,7 @@ struct IndexQuery<Value: IndexValue>: Sendable {
   func makeIterator(withStates: Bool) -> Iterator { Iterator(query: self, withStates: withStates) }
 
   func count() async throws -> Int {
-    var merge = try await begin(.count, countEstimate: .max).merge
+    var merge = try await begin(.count, countEstimate: .max, wanted: nil).merge
     try await merge.fetchDuePages()
     return merge.count
   }
@@ -135,29 +136,32 @@ struct IndexQuery<Value: IndexValue>: Sendable {
   {
     var range = try plan.get().range
     guard limit > 0 else { throw misuse("the limit of a page must be positive") }
+    let content: IndexMerge.Content = withStates ? .states : .keys
     // One more tells whether there is another page.
-    let content: IndexMerge.Content =
-      withStates ? .states(countMax: min(limit, IndexRequest.mergedCountMax) + 1) : .keys
+    let wanted = min(limit, IndexRequest.mergedCountMax) + 1
     guard let cursor else {
-      let begun = try await begin(content, countEstimate: limit)
+      let begun = try await begin(content, countEstimate: limit, wanted: wanted)
       return try await begun.query.page(of: begun.merge, limit: limit)
     }
     if let old = replaced.first, (try? row(of: cursor)) == nil {
       return try await old.page(limit: limit, after: cursor, withStates: withStates)
     }
     range.skip(through: try row(of: cursor))
-    return try await page(of: merge(range, content, countEstimate: limit), limit: limit)
+    let rest = merge(range, content, countEstimate: limit, wanted: wanted)
+    return try await page(of: rest, limit: limit)
   }
 
   /// Begins with this index, or while that is incomplete with the one that it replaces.
-  private nonisolated(nonsending) func begin(_ content: IndexMerge.Content, countEstimate: Int)
+  private nonisolated(nonsending) func begin(
+    _ content: IndexMerge.Content, countEstimate: Int, wanted: Int?
+  )
     async throws
     -> (query: IndexQuery, merge: IndexMerge)
   {
-    var own = merge(try plan.get().range, content, countEstimate: countEstimate)
+    var own = merge(try plan.get().range, content, countEstimate: countEstimate, wanted: wanted)
     guard let old = replaced.first else { return (self, own) }
     if try await own.beginIfComplete() { return (self, own) }
-    var earlier = try await old.begin(content, countEstimate: countEstimate)
+    var earlier = try await old.begin(content, countEstimate: countEstimate, wanted: wanted)
     try await earlier.merge.fetchDuePages()
     // After a start or a restore, both become complete at once.
     return try await own.beginIfComplete() ? (self, own) : earlier
@@ -177,14 +181,16 @@ struct IndexQuery<Value: IndexValue>: Sendable {
     return (entries, nil)
   }
 
-  private func merge(_ range: KeyRange, _ content: IndexMerge.Content, countEstimate: Int)
+  private func merge(
+    _ range: KeyRange, _ content: IndexMerge.Content, countEstimate: Int, wanted: Int?
+  )
     -> IndexMerge
   {
     let countMax =
       min(countEstimate, IndexRequest.mergedCountMax / 2) * 2 / cluster.options.shards + 4
     let request = IndexRequest(
       type: ExactString(type), index: index, range: range, countMax: countMax)
-    return IndexMerge(request, content, name: name, in: cluster)
+    return IndexMerge(request, content, wanted: wanted, name: name, in: cluster)
   }
 
   private static func prefix(of index: IndexID) -> [UInt8] {
