@@ -10,8 +10,9 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from figures import PROJECTED, Figure, Target, summary
 from loads import KEY, LOADS, Load
@@ -35,6 +36,8 @@ GENERATORS = "CPU µs per command, load generators"
 BUSIEST, TOTAL = "CPU µs per command, busiest node", "CPU µs per command, all nodes"
 MESSAGES, ENTRIES, SYNCS = (f"{name} per 1,000 commands" for name in ("TCP segments between nodes", "log entries", "syncs"))
 PLAIN, ROUTED = "Cyclades, plain ports", "Cyclades, cluster ports"
+
+Result = TypeVar("Result")
 
 
 @dataclass(frozen=True)
@@ -161,7 +164,7 @@ def generators(cluster: OwnCluster | PeerCluster, load: Load, is_plain: bool) ->
     ]
 
 
-def turn(cluster: OwnCluster | PeerCluster, loads: list[tuple[int, Load]], work: float) -> dict[str, float]:
+def _turn(cluster: OwnCluster | PeerCluster, loads: list[tuple[int, Load]], work: float) -> dict[str, float]:
     pids = [process.pid for process in cluster.processes]
     in_flight = loads[0][1].clients * loads[0][1].pipeline
     each = in_flight * max(4, round(work * len(pids) / len(loads) / in_flight))
@@ -178,17 +181,26 @@ def turn(cluster: OwnCluster | PeerCluster, loads: list[tuple[int, Load]], work:
     return {PROJECTED: 1e6 / max(times), BUSIEST: max(times), TOTAL: sum(times)} | rates
 
 
-def _steady_turn(cluster: OwnCluster | PeerCluster, load: Load, is_plain: bool, work: float) -> dict[str, float]:
-    """Repeats a turn in which a leader has changed, because redis-benchmark follows no redirect."""
+def _steadily(cluster: OwnCluster | PeerCluster, work: Callable[[], Result]) -> Result:
+    """Repeats work during which a leader has changed, because the generators follow no redirect."""
     for _ in range(3):
         try:
-            return turn(cluster, generators(cluster, load, is_plain), work)
+            return work()
         except Failure as failure:
             if "MOVED" not in str(failure):
                 raise
-            note(f"  {cluster.name}: a leader has changed; repeating the turn")
+            note(f"  {cluster.name}: a leader has changed; trying again")
             time.sleep(1)
     raise Failure(f"{cluster.name}: the leaders keep changing")
+
+
+def steady_turn(cluster: OwnCluster | PeerCluster, load: Load, is_plain: bool, work: float) -> dict[str, float]:
+    return _steadily(cluster, lambda: _turn(cluster, generators(cluster, load, is_plain), work))
+
+
+def _fill(cluster: OwnCluster | PeerCluster, is_plain: bool) -> None:
+    for port, load in generators(cluster, LOADS["get"], is_plain)[: 1 if is_plain else None]:
+        cluster.fill(load.filler, load.keys, port=port)
 
 
 def _measure(setup: Setup, system: str, clusters: list[OwnCluster | PeerCluster], names: list[str]) -> list[Figure]:
@@ -199,13 +211,12 @@ def _measure(setup: Setup, system: str, clusters: list[OwnCluster | PeerCluster]
         if "script" not in name and not is_filled:
             is_filled = True
             for cluster in clusters:
-                for port, load in generators(cluster, LOADS["get"], system == PLAIN)[: 1 if system == PLAIN else None]:
-                    cluster.fill(load.filler, load.keys, port=port)
+                _steadily(cluster, partial(_fill, cluster, system == PLAIN))
         turns: list[list[dict[str, float]]] = [[] for _ in clusters]
         # The first round warms up.
         for _ in range(setup.rounds + 1):
             for cluster, own in zip(clusters, turns, strict=True):
-                own.append(_steady_turn(cluster, LOADS[name], system == PLAIN, WORK[name] * setup.turn_seconds))
+                own.append(steady_turn(cluster, LOADS[name], system == PLAIN, WORK[name] * setup.turn_seconds))
         for cluster, own in zip(clusters, turns, strict=True):
             workload = _workload(name, len(cluster.processes), cluster.scenario)
             figures += [summary("scaling", workload, system, metric, [one[metric] for one in own[1:]]) for metric in own[0]]

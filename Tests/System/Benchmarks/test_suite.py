@@ -50,7 +50,7 @@ class SuiteTests(unittest.TestCase):
         ours, peer = scaling_part.OwnCluster(Path(".build/release/cyclades"), 6), scaling_part.PeerCluster("redis-server", 6)
 
         def turn(cluster, name, is_plain=False):
-            return scaling_part.turn(cluster, scaling_part.generators(cluster, LOADS[name], is_plain), 200)
+            return scaling_part.steady_turn(cluster, LOADS[name], is_plain, 200)
 
         with running(self.folder, ours, peer):
             writes, reads = turn(ours, "mset", is_plain=True), turn(ours, "get")
