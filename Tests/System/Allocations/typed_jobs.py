@@ -14,6 +14,7 @@ from swift_jobs_part import compare, usage_of
 BUDGET_MIB = 256
 # The program and its libraries lie outside the budget.
 RESIDENT_MIB = BUDGET_MIB + 64
+SPLIT_BYTES = 32 << 20
 
 
 def allocations(space, counter, kind):
@@ -29,12 +30,13 @@ def main():
     with tempfile.TemporaryDirectory() as folder:
         space = Workspace(Path(sys.argv[1]).resolve(), Path(sys.executable), Path(folder), Path(folder, "output"))
         small, counter = replace(space, rows=ROWS // 10), AllocationCounter(folder)
-        larger = replace(space, rows=3 * small.rows)
+        larger = replace(space, rows=2 * small.rows)
         for kind in FORMATS:
             for job in JOBS:
                 compare(small, job, kind, rounds=1, peers=["DuckDB"])
             # A task or a batch may allocate, but a row may not. Both sizes make one task.
-            per_row = (allocations(larger, counter, kind) - allocations(small, counter, kind)) / (2 * small.rows)
+            assert larger.sources("sum-combined", kind)[0].stat().st_size < SPLIT_BYTES
+            per_row = (allocations(larger, counter, kind) - allocations(small, counter, kind)) / small.rows
             failures += per_row > 0.02
             print(f"{per_row:7.2f} allocations for a row of {kind}, with a PlainRecord")
         for job in JOBS:
