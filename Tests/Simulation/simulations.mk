@@ -38,9 +38,9 @@ simulate-transactions: built-checks ## Compare TRANSACTION_SEEDS runs of scripts
 
 # A seed of whole nodes takes two seconds, so these are tried first. Replace one that no longer finds its bug
 # with the seed that the search then prints.
-KNOWN_SEEDS ?= delayIsSkew=49 keepsSilentLinks=2 mixesIdentities=3 repeatsPulls=4 \
-  backupFailsOnNewLayout=10 cutIgnoresLocks=19 cutsAtLeaves=2 expiryUnderLock=6 forgetsEarly=7 \
-  forgetsEvictions=45 scanIgnoresLocks=3 splitIgnoresLocks=39 staleIncarnation=106 unlockOnTimeout=3
+KNOWN_SEEDS ?= delayIsSkew=5 keepsSilentLinks=2 mixesIdentities=3 repeatsPulls=4 \
+  backupFailsOnNewLayout=5 cutIgnoresLocks=13 cutsAtLeaves=2 expiryUnderLock=14 forgetsEarly=4 \
+  forgetsEvictions=45 scanIgnoresLocks=5 splitIgnoresLocks=50 staleIncarnation=23 unlockOnTimeout=3
 
 BUGS := --scratch-path .build/bugs --traits Scripts
 BUG_TESTS := $(foreach name,Actors Paxos Replicated Replication Simulator,$(name) Slow$(name)) MediumReplication
