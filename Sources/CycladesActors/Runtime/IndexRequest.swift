@@ -28,7 +28,7 @@ struct IndexRequest: Codable {
   var countMax: Int
   /// Further shards. Those that have the same leader are merged into the page. It needs cluster version 9.
   var shards: ShardSet?
-  /// For all of those shards together.
+  /// The most rows of the merged page. It is set only with `shards`, so older nodes never get it.
   var totalMax: Int?
   /// For the lookup of a unique value: the key of its `UniqueClaim`, which is in the shard that is asked.
   var claim: ExactString?
