@@ -26,7 +26,7 @@ CYCLADES_IO=${CYCLADES_IO:-auto} setarch -R python3 -B Tests/Runner/run.py \
 [[ $sanitizer == thread ]] || exit 0
 
 # Are the suppressions, and JobState in the engine for stateless jobs, still needed?
-for reason in continuation mutex stateless; do
+for reason in continuation empty mutex stateless; do
   swiftc -sanitize=thread -parse-as-library "$here/$reason.swift" -o "$scratch/$reason"
   # It exits with an error when it reports, which is what is asked here.
   report=$(TSAN_OPTIONS=halt_on_error=1 timeout 60 setarch -R "$scratch/$reason" 2>&1 || true)
