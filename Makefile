@@ -26,9 +26,10 @@ MACRO_PLUGIN := .build/macros/debug/CycladesMacros-tool
 debug = CYCLADES_EXTRAS='$(1)' $(SWIFT) build $(2) -Xswiftc -index-ignore-system-modules $(TEST_BUILD_FLAGS) 2>&1 \
   | sed -u -E '/^remark: Incremental compilation|^$$|^\[[0-9/]+\] (Write|Wrapping AST|Compiling \S+$$|Compiling CCyclades)/d'
 # The compiler starts the plugin only for the benchmarks that use @FastCodable.
+# Colours are a flag of the compiler too, which SwiftPM would pass on a terminal and not in a pipe.
 optimised = for product in $(2); do CYCLADES_EXTRAS='$(1)' $(SWIFT) build -c release --product $$product $(TRAITS) \
   --static-swift-stdlib -Xswiftc -load-plugin-executable -Xswiftc '$(abspath $(MACRO_PLUGIN))\#CycladesMacros' \
-  $(or $(BUILD_FLAGS),-Xswiftc -gline-tables-only); done >&2
+  --no-color-diagnostics $(or $(BUILD_FLAGS),-Xswiftc -gline-tables-only); done >&2
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
 RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
 NIGHTLY_TESTS = $(shell grep '^[A-Za-z]' Tests/Runner/nightly.txt | paste -s -d '|')

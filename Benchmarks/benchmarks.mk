@@ -10,7 +10,7 @@ bench-tools:
 	@.ci/setup redis redis_server sockets plots "$(TOOLS)/plots"
 	@.ci/setup valkey "$(TOOLS)/valkey" || echo 'warning: comparing with redis-server instead' >&2
 
-NIO_BUILD := $(SWIFT) build --package-path Benchmarks --scratch-path .build/nio --disable-index-store
+NIO_BUILD := $(SWIFT) build --package-path Benchmarks --scratch-path .build/nio --disable-index-store --no-color-diagnostics
 
 built-nio: setup
 	$(NIO_BUILD) -c release -debug-info-format none
