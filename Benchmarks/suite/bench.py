@@ -103,7 +103,8 @@ def parse_arguments() -> argparse.Namespace:
         action=argparse.BooleanOptionalAction,
         help="keep the results in the output folder, and measure what they lack; by default after an interrupted run",
     )
-    parser.add_argument("--prepare", action="store_true", help="build and install what each part needs")
+    # Builds and installs what each part needs. `make bench` always passes it.
+    parser.add_argument("--prepare", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--json", action="store_true", help="print JSON instead of tables")
     parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
     parser.add_argument("--ladder", type=Path, default=".build/release/ladder", help="(%(default)s)")
@@ -119,7 +120,7 @@ def context(options: argparse.Namespace) -> dict[str, str]:
     commit = subprocess.getoutput("git describe --always --dirty 2>/dev/null")
     try:
         peer = Peer(options.peer).name
-    except (OSError, subprocess.SubprocessError):
+    except (Failure, OSError, subprocess.SubprocessError):
         peer = "not installed"
     return {
         "date": time.strftime("%Y-%m-%d %H:%M"),
@@ -162,6 +163,13 @@ def keep(path: Path) -> None:
         note(f"the earlier results are now {path.rename(path.with_name(f'results-{stamp:%Y%m%d-%H%M%S-%f}.json'))}")
 
 
+def last_kept(folder: Path) -> Run:
+    """The run before the current one, also when that is resumed and results.json is its own."""
+    if not (kept := sorted(folder.glob("results-[0-9]*-[0-9]*-[0-9]*.json"))):
+        raise Failure(f"{folder} has no earlier run to compare with")
+    return read_run(kept[-1])
+
+
 def resumed(options: argparse.Namespace, new: Run, path: Path) -> Run | None:
     """The run in `path`, if it is to continue in place of the new one."""
     if options.resume is False or not path.exists():
@@ -183,7 +191,7 @@ def resumed(options: argparse.Namespace, new: Run, path: Path) -> Run | None:
         old.context["machine"] = options.machine
     old.pending = [name for name in new.pending if name not in old.measured]
     old.targets = plan.targets(old.figures)
-    note(f"resuming the run of {old.context['date']}, which has measured {len(old.measured)} parts; --no-resume starts again")
+    note(f"resuming the run of {old.context['date']}, with {len(old.pending)} of {len(new.pending)} parts left; --no-resume starts again")
     return old
 
 
@@ -214,9 +222,15 @@ def save(run: Run, old: Run | None, folder: Path) -> None:
 
 def main() -> None:
     options = parse_arguments()
-    old = read_run(options.compare.expanduser()) if options.compare else None
+    if options.output.is_file():
+        raise Failure(f"--output takes a folder, and {options.output} is a file")
+    compared = options.compare and options.compare.expanduser().resolve()
+    is_own = compared == (options.output / "results.json").resolve()
+    old = read_run(compared) if compared and not is_own else None
     options.output.mkdir(parents=True, exist_ok=True)
     run, started, screen = begin(options), time.monotonic(), sys.stderr if options.json else sys.stdout
+    if is_own:
+        old = last_kept(options.output)
     if run.measured:
         save(run, old, options.output)
     log = options.output / "build.log" if options.prepare else None

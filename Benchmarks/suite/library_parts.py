@@ -125,6 +125,7 @@ def client(setup: Setup) -> list[Figure]:
                 *(Contender(name, store.pids(), partial(drive, path, mode, command)) for name, path, mode in clients),
             ]
             figures += compare(setup, "client", command.upper(), contenders, tasks)
+            store.expect(64, "STRLEN", store.ask("RANDOMKEY"))
         return figures
 
 

@@ -1,7 +1,6 @@
 """Measures what ordered pipelines and transactions across shards cost, and compares two builds."""
 
 import argparse
-import functools
 import socket
 import statistics
 import tempfile
@@ -11,8 +10,9 @@ from pathlib import Path
 from command import positive, run_main
 from figures import CPU, RATIO
 from loads import LOADS, VALUE, warm_up
-from rounds import Contender, Setup, compare
+from rounds import Setup
 from servers import Failure
+from store_parts import compare_load
 from stores import SHARDED, THREE_NODES, Cluster, encode, running
 
 PROGRAM = Path(".build/release/cyclades")
@@ -26,11 +26,7 @@ def compare_loads(setup: Setup, title: str, names: list[str], reference: Cluster
         for store in stores.values():
             warm_up(store)
         for load in (LOADS[name] for name in names):
-            contenders = []
-            for role, store in stores.items():
-                load.prepare(store)
-                contenders.append(Contender(role, store.pids(), functools.partial(load.run, store.port)))
-            figures = compare(setup, "", load.title, contenders, load.clients * load.pipeline)
+            figures = compare_load(setup, "", load, stores)
             ratio = next(figure.value for figure in figures if figure.metric == RATIO)
             servers = [figure for figure in figures if figure.metric == CPU and figure.process != "client"]
             theirs, ours = (sum(figure.value for figure in servers if figure.system == role) for role in stores)

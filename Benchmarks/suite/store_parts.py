@@ -4,12 +4,13 @@ import os
 import re
 import statistics
 import time
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target, speedup, summary
-from loads import GET, KEY, LOADS, MEMBER, SET, warm_up
+from loads import GET, KEY, LOADS, MEMBER, SET, Load, warm_up
 from rounds import Contender, Setup, compare, output_of, settle
 from servers import Failure
 from stores import (
@@ -29,13 +30,31 @@ JUDGED_TAILS = ("SET at 2,000/s", "SET at 10,000/s")
 MEMORY_ITEMS = 1_000_000
 # The memory target is for collections.
 STRINGS = "strings of 64 bytes"
+# The command that adds an item, and the one that counts them.
 MEMORY_FILLERS = {
-    STRINGS: SET,
-    "hashes of 3 fields": ("HSET", KEY, "name", "Ada Lovelace", "city", "London", "visits", "17"),
-    "sorted sets of 3 members": ("ZADD", KEY, "10", "alice", "25", "bob", "7.5", "carol"),
-    "members of one sorted set": ("ZADD", "zset", "1", MEMBER),
-    "entries of one list": ("RPUSH", "list", MEMBER),
+    STRINGS: (SET, ("DBSIZE",)),
+    "hashes of 3 fields": (("HSET", KEY, "name", "Ada Lovelace", "city", "London", "visits", "17"), ("DBSIZE",)),
+    "sorted sets of 3 members": (("ZADD", KEY, "10", "alice", "25", "bob", "7.5", "carol"), ("DBSIZE",)),
+    "members of one sorted set": (("ZADD", "zset", "1", MEMBER), ("ZCARD", "zset")),
+    "entries of one list": (("RPUSH", "list", MEMBER), ("LLEN", "list")),
 }
+
+
+def compare_load(setup: Setup, part: str, load: Load, stores: Mapping[str, Store]) -> list[Figure]:
+    """Measures stores by their names, and checks what each holds then."""
+    sent: Counter[Store] = Counter()
+
+    def run(store: Store, count: int) -> float:
+        sent[store] += count
+        return load.run(store.port, count)
+
+    for store in stores.values():
+        load.prepare(store)
+    contenders = [Contender(name, store.pids(), partial(run, store)) for name, store in stores.items()]
+    figures = compare(setup, part, load.title, contenders, load.clients * load.pipeline)
+    for store in stores.values():
+        load.check(store, sent[store])
+    return figures
 
 
 def throughput(setup: Setup, shapes: Sequence[str] = tuple(SHAPES)) -> list[Figure]:
@@ -45,12 +64,8 @@ def throughput(setup: Setup, shapes: Sequence[str] = tuple(SHAPES)) -> list[Figu
             warm_up(store)
         os.sync()
         for load in (LOADS[name] for name in setup.loads):
-            contenders = []
-            for store in stores:
-                if load.is_sharded or store.name != SHARDED:
-                    load.prepare(store)
-                    contenders.append(Contender(store.name, store.pids(), partial(load.run, store.port)))
-            figures += compare(setup, "store", load.title, contenders, load.clients * load.pipeline)
+            chosen = {store.name: store for store in stores if load.is_sharded or store.name != SHARDED}
+            figures += compare_load(setup, "store", load, chosen)
     return figures
 
 
@@ -79,6 +94,8 @@ def latency(setup: Setup) -> list[Figure]:
         for command in (SET, GET):
             for rate in OFFERED_RATES:
                 figures += _percentiles(setup, stores, command, rate)
+        for store in stores:
+            LOADS["get"].check(store, 0)
     return figures
 
 
@@ -94,13 +111,14 @@ def _fill(stores: Sequence[Store], words: Sequence[str], count: int, pipeline: i
 
 def memory(setup: Setup) -> list[Figure]:
     figures = []
-    for workload, command in MEMORY_FILLERS.items():
+    for workload, (command, counter) in MEMORY_FILLERS.items():
         with running(setup.scratch, Peer(setup.peer), Cluster(setup.cyclades, ONE_NODE)) as stores:
             sizes = [store.resident_bytes() for store in stores]
             _fill(stores, command, MEMORY_ITEMS, 1000)
             for store, before in zip(stores, sizes, strict=True):
                 settle(store.pids().values(), 0.2)
                 growth = store.resident_bytes() - before
+                store.expect(MEMORY_ITEMS, *counter)
                 figures.append(Figure("memory", workload, store.name, BYTES, growth / MEMORY_ITEMS))
     return figures
 

@@ -10,6 +10,7 @@ import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import BinaryIO
 
 from servers import Failure, deferred_interrupts, free_ports
 
@@ -62,14 +63,24 @@ class Store:
             self.processes.pop().wait()
 
     def ask(self, *words: str, process: int = 0) -> str:
-        """Sends a command whose reply is a string or an integer."""
+        """Sends a command whose reply is a string, an integer, or an array of those, which is joined by blanks."""
         with socket.create_connection(("127.0.0.1", self.port + process), timeout=120) as connection:
             connection.sendall(encode(words))
-            replies = connection.makefile("rb")
-            line = replies.readline().decode().rstrip()
-            if line[:1] not in ("+", ":", "$"):
-                raise Failure(f"{self.name} answered {words[0]} with '{line}'")
-            return replies.read(max(0, int(line[1:]))).decode() if line[0] == "$" else line[1:]
+            return self._reply(connection.makefile("rb"), words[0])
+
+    def _reply(self, replies: BinaryIO, command: str) -> str:
+        line = replies.readline().decode().rstrip()
+        if line[:1] not in ("+", ":", "$", "*"):
+            raise Failure(f"{self.name} answered {command} with '{line}'")
+        if line[0] == "*":
+            return " ".join(self._reply(replies, command) for _ in range(int(line[1:])))
+        if line[0] == "$":
+            return "" if line == "$-1" else replies.read(int(line[1:]) + 2)[:-2].decode()
+        return line[1:]
+
+    def expect(self, expected: object, *words: str) -> None:
+        if (reply := self.ask(*words)) != str(expected):
+            raise Failure(f"wrong result: {self.name} answered {words[0]} with '{reply[:80]}', not '{str(expected)[:80]}'")
 
     def fill(self, words: Sequence[str], count: int, pipeline: int = 1000, port: int | None = None) -> None:
         """Sends a command `count` times, with __rand_int__ counting up in redis-benchmark's format."""
@@ -99,8 +110,12 @@ class Peer(Store):
     """Valkey or Redis with `appendfsync always`. It is spared rewriting its AOF."""
 
     def __init__(self, program: str) -> None:
+        if not shutil.which(program):
+            raise Failure(f"the peer {program} is not installed; --peer takes a valkey-server or redis-server")
         version = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
-        super().__init__(re.sub(r" server v=(\d+\.\d+).*", r" \1", version.strip()))
+        if not (match := re.match(r"(.+) server v=(\d+\.\d+)", version)):
+            raise Failure(f"the peer {program} is no valkey-server or redis-server")
+        super().__init__(" ".join(match.groups()))
         self._program = program
 
     def commands(self) -> list[list[object]]:

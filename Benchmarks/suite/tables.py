@@ -51,6 +51,11 @@ def of_changes(old: Run, new: Run) -> Table:
         for key, value in new.context.items()
         if old.context.get(key) != value
     ]
+    table += [
+        [step, old.remarks.get(step, ""), new.remarks.get(step, ""), "", ""]
+        for step in new.measured
+        if step in old.measured and (step in old.remarks or step in new.remarks)
+    ]
     return table + [
         [
             c.new.name,

@@ -93,6 +93,26 @@ class ProgressTests(unittest.TestCase):
         self.assertEqual(self.calls, [])
         self.assertIn("machine: box", (self.folder / "report.html").read_text())
 
+    def test_a_resumed_run_is_compared_with_the_one_before_it(self):
+        compare = ("--compare", str(self.folder / "results.json"))
+        slow = {"ring": Step(lambda _: [summary("ring", "load", "Cyclades", RATE, [0.1])], 1)}
+        self.bench(slow | self.step("paxos"))
+        for steps in (
+            self.step("ring", KeyboardInterrupt()) | self.step("paxos"),
+            self.step("ring") | self.step("paxos", KeyboardInterrupt()),
+        ):
+            self.assertRaises(KeyboardInterrupt, self.bench, steps, *compare)
+        self.assertIn("1 of 2 common figures changed", self.bench(self.step("ring") | self.step("paxos"), *compare))
+
+    def test_a_comparison_says_which_run_was_busy(self):
+        self.bench(self.step("ring"))
+        (old := self.folder / "old.json").write_text(replace(self.saved(), remarks={"ring": "busy before"}).json())
+        self.assertRegex(self.bench(self.step("ring"), "--compare", str(old)), "ring +busy before")
+
+    def test_a_file_is_no_output_folder(self):
+        (file := self.folder / "file").touch()
+        self.assertRaisesRegex(Failure, "takes a folder", self.bench, self.step("ring"), "--output", str(file))
+
     def test_a_hangup_cleans_up(self):
         script = "import os, signal, servers\ntry: os.kill(os.getpid(), signal.SIGHUP)\nfinally: print('cleaned')"
         command = ["env", "--default-signal=HUP", sys.executable, "-c", script]

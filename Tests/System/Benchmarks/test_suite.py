@@ -15,7 +15,7 @@ import scaling_part
 import store_parts
 from figures import CPU, RATIO, Change, Figure, Run, read_run
 from harness import wait_for
-from loads import LOADS
+from loads import LOADS, Load
 from servers import Failure, Redis
 from stores import ONE_NODE, Cluster, Peer, running
 
@@ -57,6 +57,27 @@ class SuiteTests(unittest.TestCase):
             self.assertGreater(writes[scaling_part.ENTRIES], 2 * reads[scaling_part.ENTRIES])
             self.assertGreater(writes[scaling_part.TOTAL], 2 * writes[scaling_part.BUSIEST])
             self.assertGreater(turn(peer, "mset")[scaling_part.MESSAGES], 0)
+
+    def test_each_load_notices_a_store_that_loses_its_data(self):
+        setup = mock.Mock(rounds=1, turn_seconds=0.01)
+        run = Load.run
+
+        def losing(load, port, count):
+            rate = run(load, port, count)
+            peer.ask("FLUSHALL")
+            peer.ask("SET", "checked", "7")
+            return rate
+
+        with running(self.folder, peer := Peer("redis-server")):
+            for name, load in LOADS.items():
+                with self.subTest(name):
+                    self.assertTrue(store_parts.compare_load(setup, "store", load, {"peer": peer}))
+                    with mock.patch.object(Load, "run", losing), self.assertRaisesRegex(Failure, "wrong result"):
+                        store_parts.compare_load(setup, "store", load, {"peer": peer})
+
+    def test_a_wrong_peer_is_named(self):
+        self.assertRaisesRegex(Failure, "/missing is not installed", Peer, "/missing")
+        self.assertRaisesRegex(Failure, "/bin/true is no valkey-server", Peer, "/bin/true")
 
     def test_a_server_that_exits_silently_has_its_status_reported(self):
         with self.assertRaisesRegex(Failure, r"one node did not start \(exit status 1\)"):
