@@ -16,35 +16,36 @@ SCRIPT = ("EVAL", RATE_LIMITER, "1", KEY, "60000")
 Check = Callable[[Store, int], None]
 
 
-def strings_of(size: int) -> Check:
+def _check_strings(size: int) -> Check:
+    """Reads one random key."""
     return lambda store, _: store.expect("x" * size, "GET", store.ask("RANDOMKEY"))
 
 
-_VALUES = strings_of(len(VALUE))
+_CHECK_VALUES = _check_strings(len(VALUE))
 
 
-def _range(store: Store, _: int) -> None:
+def _check_range(store: Store, _: int) -> None:
     store.expect(" ".join(f"element:{index:012}" for index in range(100)), "LRANGE", "list", "0", "99")
 
 
-def _fields(store: Store, _: int) -> None:
+def _check_fields(store: Store, _: int) -> None:
     store.expect(VALUE, "HGET", "hash", store.ask("HRANDFIELD", "hash"))
 
 
-def _list(store: Store, sent: int) -> None:
+def _check_list(store: Store, sent: int) -> None:
     store.expect(sent, "LLEN", "list")
 
 
-def _scores(store: Store, _: int) -> None:
-    """The generator draws each score and member, but no score is below 0."""
+def _check_scores(store: Store, _: int) -> None:
+    """Scores and members are random, so only the first by score is compared with the first by rank."""
     store.expect(0, "ZRANK", "zset", store.ask("ZRANGEBYSCORE", "zset", "0", "+inf", "LIMIT", "0", "1"))
 
 
-def _stream(store: Store, sent: int) -> None:
+def _check_stream(store: Store, sent: int) -> None:
     store.expect(sent, "XLEN", "stream")
 
 
-def _counter(store: Store, _: int) -> None:
+def _check_counter(store: Store, _: int) -> None:
     """On a key of its own, because those of the load expire."""
     for count in (1, 2):
         store.expect(count, "EVAL", RATE_LIMITER, "1", "checked", "60000")
@@ -63,7 +64,7 @@ class Load:
     filler: tuple[str, ...] = ()
     # Whether it is also measured on 16 shards.
     is_sharded: bool = False
-    check: Check = _VALUES
+    check: Check = _CHECK_VALUES
 
     def prepare(self, store: Store) -> None:
         store.ask("FLUSHALL")
@@ -88,17 +89,17 @@ LOADS = {
     "set-single": Load("SET, one client", SET, clients=1),
     "set": Load("SET", SET, is_sharded=True),
     "set-pipelined": Load("SET, pipeline 16", SET, pipeline=16, is_sharded=True),
-    "set-1k": Load("SET of 1 KiB", ("SET", KEY, "x" * 1024), check=strings_of(1024)),
-    "set-16k": Load("SET of 16 KiB", ("SET", KEY, "x" * 16384), keys=10_000, check=strings_of(16384)),
+    "set-1k": Load("SET of 1 KiB", ("SET", KEY, "x" * 1024), check=_check_strings(1024)),
+    "set-16k": Load("SET of 16 KiB", ("SET", KEY, "x" * 16384), keys=10_000, check=_check_strings(16384)),
     "get-single": Load("GET, one client", GET, clients=1, filler=SET),
     "get": Load("GET", GET, filler=SET, is_sharded=True),
     "get-pipelined": Load("GET, pipeline 16", GET, pipeline=16, filler=SET, is_sharded=True),
     "mset": Load("MSET of 10", ("MSET", *(KEY, VALUE) * 10), is_sharded=True),
-    "lrange": Load("LRANGE of 100", ("LRANGE", "list", "0", "99"), keys=1000, filler=("RPUSH", "list", MEMBER), check=_range),
-    "hset": Load("HSET, pipeline 16", ("HSET", "hash", MEMBER, VALUE), pipeline=16, is_sharded=True, check=_fields),
-    "lpush": Load("LPUSH, pipeline 16", ("LPUSH", "list", VALUE), pipeline=16, check=_list),
-    "zadd": Load("ZADD, pipeline 16", ("ZADD", "zset", "__rand_int__", MEMBER), pipeline=16, check=_scores),
-    "xadd": Load("XADD, pipeline 16", ("XADD", "stream", "*", "field", VALUE), pipeline=16, check=_stream),
-    "script": Load("EVAL", SCRIPT, is_sharded=True, check=_counter),
-    "script-pipelined": Load("EVAL, pipeline 16", SCRIPT, pipeline=16, is_sharded=True, check=_counter),
+    "lrange": Load("LRANGE of 100", ("LRANGE", "list", "0", "99"), keys=1000, filler=("RPUSH", "list", MEMBER), check=_check_range),
+    "hset": Load("HSET, pipeline 16", ("HSET", "hash", MEMBER, VALUE), pipeline=16, is_sharded=True, check=_check_fields),
+    "lpush": Load("LPUSH, pipeline 16", ("LPUSH", "list", VALUE), pipeline=16, check=_check_list),
+    "zadd": Load("ZADD, pipeline 16", ("ZADD", "zset", "__rand_int__", MEMBER), pipeline=16, check=_check_scores),
+    "xadd": Load("XADD, pipeline 16", ("XADD", "stream", "*", "field", VALUE), pipeline=16, check=_check_stream),
+    "script": Load("EVAL", SCRIPT, is_sharded=True, check=_check_counter),
+    "script-pipelined": Load("EVAL, pipeline 16", SCRIPT, pipeline=16, is_sharded=True, check=_check_counter),
 }

@@ -12,7 +12,6 @@ from functools import partial
 from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target, speedup, summary
 from loads import GET, KEY, LOADS, MEMBER, SET, Load, warm_up
 from rounds import Contender, Setup, compare, output_of, settle
-from servers import Failure
 from stores import (
     ONE_NODE,
     SHAPES,
@@ -41,7 +40,7 @@ MEMORY_FILLERS = {
 
 
 def compare_load(setup: Setup, part: str, load: Load, stores: Mapping[str, Store]) -> list[Figure]:
-    """Measures stores by their names, and checks what each holds then."""
+    """Runs a load on each store in alternating turns, and then checks their data."""
     sent: Counter[Store] = Counter()
 
     def run(store: Store, count: int) -> float:
@@ -111,14 +110,14 @@ def _fill(stores: Sequence[Store], words: Sequence[str], count: int, pipeline: i
 
 def memory(setup: Setup) -> list[Figure]:
     figures = []
-    for workload, (command, counter) in MEMORY_FILLERS.items():
+    for workload, (command, count_command) in MEMORY_FILLERS.items():
         with running(setup.scratch, Peer(setup.peer), Cluster(setup.cyclades, ONE_NODE)) as stores:
             sizes = [store.resident_bytes() for store in stores]
             _fill(stores, command, MEMORY_ITEMS, 1000)
             for store, before in zip(stores, sizes, strict=True):
                 settle(store.pids().values(), 0.2)
                 growth = store.resident_bytes() - before
-                store.expect(MEMORY_ITEMS, *counter)
+                store.expect(MEMORY_ITEMS, *count_command)
                 figures.append(Figure("memory", workload, store.name, BYTES, growth / MEMORY_ITEMS))
     return figures
 
@@ -141,8 +140,8 @@ def restart(setup: Setup) -> list[Figure]:
             started = time.monotonic()
             store.start()
             seconds = time.monotonic() - started
-            if store.ask("DBSIZE") != str(count) or store.ask("GET", f"key:{count - 1:012}") != value:
-                raise Failure(f"{store.name} lost keys in the restart")
+            store.expect(count, "DBSIZE")
+            store.expect(value, "GET", f"key:{count - 1:012}")
             store.kill()
             figures.append(Figure("restart", f"{count:,} keys of 100 bytes", store.name, SECONDS, seconds))
     return figures

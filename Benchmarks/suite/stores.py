@@ -114,7 +114,7 @@ class Peer(Store):
             raise Failure(f"the peer {program} is not installed; --peer takes a valkey-server or redis-server")
         version = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
         if not (match := re.match(r"(.+) server v=(\d+\.\d+)", version)):
-            raise Failure(f"the peer {program} is no valkey-server or redis-server")
+            raise Failure(f"the peer {program} is not valkey-server or redis-server")
         super().__init__(" ".join(match.groups()))
         self._program = program
 

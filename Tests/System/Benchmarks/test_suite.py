@@ -77,7 +77,7 @@ class SuiteTests(unittest.TestCase):
 
     def test_a_wrong_peer_is_named(self):
         self.assertRaisesRegex(Failure, "/missing is not installed", Peer, "/missing")
-        self.assertRaisesRegex(Failure, "/bin/true is no valkey-server", Peer, "/bin/true")
+        self.assertRaisesRegex(Failure, "/bin/true is not valkey-server", Peer, "/bin/true")
 
     def test_a_server_that_exits_silently_has_its_status_reported(self):
         with self.assertRaisesRegex(Failure, r"one node did not start \(exit status 1\)"):
