@@ -54,7 +54,7 @@ def _start(cleanup: contextlib.ExitStack, setup: Setup, rungs: dict[str, Rung]) 
         elif rung.layer == VALKEY:
             systems[name] = Valkey(cleanup, setup.peer, setup.scratch)
         else:
-            layout = MILLION if rung.title == MILLION.title else Rung("", rung.layer, rung.shards, keys=keys)
+            layout = Rung("", rung.layer, rung.shards, keys=max(keys, rung.keys), cluster=rung.cluster)
             if layout not in shared:
                 shared[layout] = Nodes(cleanup, setup.ladder, setup.scratch, layout)
             systems[name] = shared[layout]

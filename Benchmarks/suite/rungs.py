@@ -15,7 +15,7 @@ class Rung:
     layer: str
     # For actors, 0 selects the default.
     shards: int = 0
-    # Rungs that agree in their layer, shards and load use the same counters.
+    # Rungs on the same nodes use the same counters if they agree in their load.
     load: str = "counters"
     action: str = "write"
     keys: int = KEYS
@@ -25,6 +25,8 @@ class Rung:
     nodes: int = 3
     # Whether the callers are in a process of their own, which connects to the nodes.
     from_client: bool = False
+    # Rungs of a layer share their nodes only if they agree in this.
+    cluster: str = ""
 
     @property
     def is_peer(self) -> bool:
@@ -40,10 +42,12 @@ class Rung:
 
 
 def _carts(title: str, load: str) -> Rung:
-    return Rung(f"12 callers on 12 carts of {title}", "actors", load=load, keys=12, callers=12)
+    # Slow methods make a cluster fork and move its leaders, which would slow the other rungs on it.
+    kind = load.partition(":")[0]
+    return Rung(f"12 callers on 12 carts of {title}", "actors", load=load, keys=12, callers=12, cluster=kind)
 
 
-MILLION = Rung("Actor write, a million actors", "actors", keys=1_000_000)
+MILLION = Rung("Actor write, a million actors", "actors", keys=1_000_000, cluster="million")
 
 # `make profile` recognises these names by their prefixes.
 RUNGS = {

@@ -10,6 +10,7 @@ import tempfile
 import unittest
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import ladder_part
 from figures import RATE
@@ -52,6 +53,13 @@ class LadderTests(unittest.TestCase):
                 nodes.check(rung)
                 nodes._ask("write", rung, [1])
                 self.assertRaisesRegex(Failure, "wrong results", nodes.check, rung)
+
+    def test_rungs_with_slow_methods_have_nodes_of_their_own(self):
+        names = ("actor-write", "actor-write-48", "cart-100b", "cart-500kb", "cart-500kb-plain")
+        with contextlib.ExitStack() as cleanup:
+            setup = SimpleNamespace(ladder=LADDER, scratch=self.folder)
+            systems = list(ladder_part._start(cleanup, setup, {name: RUNGS[name] for name in names}).values())
+        self.assertEqual([systems.index(system) for system in systems], [0, 0, 2, 2, 4])
 
     def test_an_interrupt_leaves_nothing_behind(self):
         # A shell starts background jobs with SIGINT ignored.
