@@ -73,7 +73,8 @@ def segments(first_port: int, count: int) -> int:
 
 class OwnCluster(Cluster):
     def __init__(self, program: Path, nodes: int, scenario: Scenario = USUAL) -> None:
-        super().__init__(program, f"{nodes} nodes", size=(nodes, scenario.shards[nodes]))
+        # Up to 24,576 commands are in flight and all nodes share the cores, so the last ones wait for seconds.
+        super().__init__(program, f"{nodes} nodes", "--request-timeout", "60", size=(nodes, scenario.shards[nodes]))
         self.scenario = scenario
 
     def _statuses(self) -> list[dict[str, Any]]:
