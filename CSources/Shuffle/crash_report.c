@@ -61,11 +61,12 @@ static void send_report(int number) {
   struct timeval limit = {.tv_sec = 1};
   setsockopt(connection, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
   setsockopt(connection, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-  if (connect(connection, (struct sockaddr *)&report.address, report.address_length) == 0) {
+  const struct sockaddr *address = (struct sockaddr *)&report.address;
+  if (TEMP_FAILURE_RETRY(connect(connection, address, report.address_length)) == 0) {
     size_t length = compose(frame, (uint64_t)number);
     uint8_t answer;
     if (send(connection, frame, length, MSG_NOSIGNAL) == (ssize_t)length)
-      while (recv(connection, &answer, 1, 0) > 0) {}
+      while (TEMP_FAILURE_RETRY(recv(connection, &answer, 1, 0)) > 0) {}
   }
   close(connection);
 }

@@ -27,6 +27,8 @@ static socklen_t name_socket(uint64_t name, struct sockaddr_un *address) {
   return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)length);
 }
 
+// The kernel restarts no call on a socket with a time limit, and the end of an io_uring that the
+// thread has used interrupts it as a signal does. So those calls are retried.
 static int limit_time(int connection, int milliseconds) {
   struct timeval limit = {
     .tv_sec = milliseconds / 1000, .tv_usec = milliseconds % 1000 * 1000};
@@ -56,7 +58,8 @@ int cyc_descriptor_take(int listener, uint8_t *request, size_t room, size_t *len
   while (connection < 0 && (errno == EINTR || errno == ECONNABORTED));
   if (connection < 0) return failed(connection);
   // One who says nothing must not keep the others waiting.
-  ssize_t count = limit_time(connection, 100) == 0 ? recv(connection, request, room, 0) : -1;
+  ssize_t count = limit_time(connection, 100) == 0
+    ? TEMP_FAILURE_RETRY(recv(connection, request, room, 0)) : -1;
   *length = count < 0 ? 0 : (size_t)count;
   return connection;
 }
@@ -87,7 +90,7 @@ int cyc_descriptor_ask(uint64_t name, const uint8_t *request, size_t length, int
   socklen_t address_length = name_socket(name, &address);
   int connection = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
   if (connection < 0 || limit_time(connection, milliseconds) != 0
-      || connect(connection, (struct sockaddr *)&address, address_length) != 0
+      || TEMP_FAILURE_RETRY(connect(connection, (struct sockaddr *)&address, address_length)) != 0
       || send(connection, request, length, MSG_NOSIGNAL) != (ssize_t)length)
     return failed(connection);
   char nothing;
@@ -96,7 +99,7 @@ int cyc_descriptor_ask(uint64_t name, const uint8_t *request, size_t length, int
   struct msghdr message = {
     .msg_iov = &data, .msg_iovlen = 1,
     .msg_control = room.bytes, .msg_controllen = sizeof room.bytes};
-  ssize_t count = recvmsg(connection, &message, MSG_CMSG_CLOEXEC);
+  ssize_t count = TEMP_FAILURE_RETRY(recvmsg(connection, &message, MSG_CMSG_CLOEXEC));
   struct cmsghdr *header = count == 1 ? CMSG_FIRSTHDR(&message) : NULL;
   int file = count < 0 ? -errno : -EACCES;
   if (header != NULL && header->cmsg_level == SOL_SOCKET && header->cmsg_type == SCM_RIGHTS

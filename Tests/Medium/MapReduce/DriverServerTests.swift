@@ -1,6 +1,8 @@
+import CCycladesShuffle
 import CycladesPaxos
 import CycladesReplication
 import CycladesTransport
+import Glibc
 import Testing
 
 @testable import CycladesMapReduce
@@ -216,7 +218,10 @@ struct DriverServerTests {
     let files = OpenFiles(driver: session, token: 9)
     for (path, content) in [(table.input, Array(0..<200)), (table.twin, [7])] as [(String, [UInt8])]
     {
-      let file = try #require(files.open(path))
+      // On a busy machine an answer may be too late, and a worker then reads over the network.
+      var answer: Int32?
+      for _ in 0..<20 where answer == nil { answer = files.open(path) }
+      let file = try #require(answer)
       var bytes = [UInt8](repeating: 0, count: 300)
       let count = try unsafe bytes.withUnsafeMutableBytes {
         try unsafe PlainStream(table.segment, file: file)
@@ -232,6 +237,30 @@ struct DriverServerTests {
     #expect(stream is RemoteStream)
     server = nil
     #expect(server == nil && files.open(table.input) == nil)
+  }
+
+  @Test("the end of its last reactor does not interrupt a thread that waits for a file")
+  func openFileAfterReactor() throws {
+    let name = UInt64.random(in: 1...(.max))
+    let listener = cyc_descriptor_listen(name)
+    defer { close(listener) }
+    let owner = try ThreadWork {
+      var length = 0
+      let connection = unsafe cyc_descriptor_take(listener, nil, 0, &length)
+      // The kernel takes some milliseconds to end a ring.
+      usleep(300_000)
+      _ = cyc_descriptor_give(connection, listener)
+      close(connection)
+    }.start()
+    defer { pthread_join(owner, nil) }
+    do {
+      let reactor = try Reactor(ReactorConfiguration(), logger: quiet)
+      _ = reactor.schedule(after: .milliseconds(1)) { reactor.stop() }
+      try reactor.run()
+    }
+    let file = unsafe cyc_descriptor_ask(name, [1], 1, 60_000)
+    #expect(file >= 0)
+    close(file)
   }
 
   @Test("a part is written at its driver, and is what the worker has written")
