@@ -3,6 +3,7 @@
 import base64
 import html
 import io
+import math
 from itertools import cycle
 
 import headline
@@ -35,7 +36,9 @@ def plot(figures: list[Figure], title: str) -> str:
     own, peers = cycle(OWN_COLOURS), cycle(PEER_COLOURS)
     colours = {system: next(own if OWN_NAME.match(system) else peers) for system in systems}
     rows = len({(f.workload, f.system) for f in figures}) + len(workloads) * 0.7
-    canvas = Canvas(figsize=(7, 1.3 + 0.15 * rows), layout="constrained")
+    # The width holds about 90 characters of the legend, where a colour takes the room of six.
+    columns = max(1, 90 // (max(map(len, systems)) + 6))
+    canvas = Canvas(figsize=(7, 1.1 + 0.15 * rows + 0.2 * math.ceil(len(systems) / columns)), layout="constrained")
     axes = canvas.add_subplot()
     position, ticks = 0.0, []
     for workload in workloads:
@@ -67,7 +70,7 @@ def plot(figures: list[Figure], title: str) -> str:
         f"{title} ({'higher' if figures[0].metric in HIGHER_IS_BETTER else 'lower'} is better)", size=10, loc="left"
     )
     legend = [Patch(color=colour, label=system) for system, colour in colours.items()]
-    canvas.legend(handles=legend, loc="outside lower center", ncols=4, frameon=False)  # type: ignore[call-overload, unused-ignore]
+    canvas.legend(handles=legend, loc="outside lower center", ncols=columns, frameon=False)  # type: ignore[call-overload, unused-ignore]
     svg = io.StringIO()
     with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": "cyclades"}):
         canvas.savefig(svg, format="svg", metadata={"Date": None})
