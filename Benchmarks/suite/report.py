@@ -4,6 +4,7 @@ import base64
 import html
 import io
 import math
+import re
 from itertools import cycle
 
 import headline
@@ -36,8 +37,10 @@ def plot(figures: list[Figure], title: str) -> str:
     own, peers = cycle(OWN_COLOURS), cycle(PEER_COLOURS)
     colours = {system: next(own if OWN_NAME.match(system) else peers) for system in systems}
     rows = len({(f.workload, f.system) for f in figures}) + len(workloads) * 0.7
+    # Such ratios are named after their divisor, and the name alone would read as the peer's lead.
+    prefix = "over " if figures[0].metric == RATIO and not all(map(OWN_NAME.match, systems)) else ""
     # The width holds about 90 characters of the legend, where a colour takes the room of six.
-    columns = max(1, 90 // (max(map(len, systems)) + 6))
+    columns = max(1, 90 // (len(prefix) + max(map(len, systems)) + 6))
     canvas = Canvas(figsize=(7, 1.1 + 0.15 * rows + 0.2 * math.ceil(len(systems) / columns)), layout="constrained")
     axes = canvas.add_subplot()
     position, ticks = 0.0, []
@@ -66,10 +69,12 @@ def plot(figures: list[Figure], title: str) -> str:
     axes.set_yticks(ticks, workloads)
     axes.set_ylim(position - 0.7, -1)
     axes.spines[["top", "right"]].set_visible(False)
-    axes.set_title(
-        f"{title} ({'higher' if figures[0].metric in HIGHER_IS_BETTER else 'lower'} is better)", size=10, loc="left"
-    )
-    legend = [Patch(color=colour, label=system) for system, colour in colours.items()]
+    axes.set_xlim(left=0)
+    axes.locator_params("x", nbins=5)
+    axes.xaxis.set_major_formatter("{x:,.10g}")
+    better = "higher" if figures[0].metric in HIGHER_IS_BETTER else "lower"
+    canvas.suptitle(f"{title} ({better} is better)", size=10)
+    legend = [Patch(color=colour, label=prefix + system) for system, colour in colours.items()]
     canvas.legend(handles=legend, loc="outside lower center", ncols=columns, frameon=False)  # type: ignore[call-overload, unused-ignore]
     svg = io.StringIO()
     with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": "cyclades"}):
@@ -77,9 +82,13 @@ def plot(figures: list[Figure], title: str) -> str:
     return svg.getvalue()
 
 
+def _text(text: str) -> str:
+    return re.sub(r"`([^`]+)`", r"<code>\1</code>", html.escape(text))
+
+
 def _table(table: tables.Table) -> str:
     def cell(text: str, tag: str) -> str:
-        return f"<{tag}{' class=bad' if text in ('MISSED', 'WORSE') else ''}>{html.escape(text)}</{tag}>"
+        return f"<{tag}{' class=bad' if text in ('MISSED', 'WORSE') else ''}>{_text(text)}</{tag}>"
 
     rows = ("".join(cell(text, "td" if index else "th") for text in row) for index, row in enumerate(table))
     return "<table>" + "".join(f"<tr>{row}</tr>" for row in rows) + "</table>"
@@ -102,7 +111,7 @@ def page(run: Run, old: Run | None, methods: dict[str, str]) -> str:
         "<h2>changes</h2>" + _table(tables.of_changes(old, run)) if old else "",
     ]
     for part in parts:
-        blocks.append(f"<h2 id={part}>{part}</h2><p>{html.escape(methods[part])}</p>")
+        blocks.append(f"<h2 id={part}>{part}</h2><p>{_text(methods[part])}</p>")
         if part == width_part.PART:
             # Too many rows for a plot.
             blocks += map(_table, width_part.by_area(run.figures))

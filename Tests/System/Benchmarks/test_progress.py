@@ -141,6 +141,10 @@ class ProgressTests(unittest.TestCase):
         svg = report.plot([summary("ring", "load", system, RATE, [1]) for system in systems], RATE)
         self.assertEqual([system for system in systems if system not in svg], [])
 
+    def test_a_plotted_ratio_says_when_its_system_is_the_divisor(self):
+        self.assertIn(">over DuckDB<", report.plot([summary("tables", "sum", "DuckDB", RATIO, [2])], RATIO))
+        self.assertIn(">one node<", report.plot([summary("store", "SET", "one node", RATIO, [2])], RATIO))
+
     def test_the_headline_pairs_turns_and_says_what_is_doubtful_in_the_row(self):
         def figure(system, *turns):
             return summary("typed", "sum", system, CPU_SECONDS, turns)
