@@ -5,6 +5,7 @@ import Testing
 @testable import CycladesActors
 @testable import CycladesActorsTests
 @testable import CycladesReplicated
+@testable import CycladesReplication
 
 distributed actor Badge: DurableActor {
   typealias ActorSystem = ActorCluster
@@ -22,6 +23,25 @@ extension ActorCluster {
 
   fileprivate func leaders() async throws -> Set<UInt32?> {
     Set(try await status().shards.map(\.leader))
+  }
+
+  fileprivate func withHost<Value: Sendable>(_ body: @escaping @Sendable (ReplicaHost) -> Value)
+    async -> Value?
+  {
+    await runtimes[0].call { body(($0.access as! ShardNode<ActorShard>).host) }
+  }
+
+  /// Waits for a snapshot of the first group that covers `slot`, with no row of `rowBytes` unsealed.
+  fileprivate func awaitSnapshot(through slot: UInt64, sealing rowBytes: Int) async throws {
+    try await waitUntil {
+      await withHost { host in
+        guard let replica = host.replica(0), replica.core.applied >= slot,
+          replica.shardRuns.allSatisfy({ $0.machine.unsealedByteCount < rowBytes })
+        else { return false }
+        return (try? host.snapshots.require(0, through: replica.core.applied, now: host.now))
+          == true
+      } == true
+    }
   }
 
   fileprivate func awaitGroups(_ groups: [UInt32]) async throws {
@@ -147,6 +167,13 @@ extension ActorCluster {
     nodes.options.sealBytes = 2000
     var clusters = try await found(nodes)
     try await clusters[0].forEachFolder(below: 200) { try await $0.write(5000) }
+    // A snapshot is not replaced for runs of less than four times its size, and one that a lagging
+    // node got amid the writes is large.
+    var last: UInt64 = 0
+    for cluster in clusters {
+      last = max(last, await cluster.withHost { $0.replica(0)?.core.applied ?? 0 } ?? 0)
+    }
+    for cluster in clusters { try await cluster.awaitSnapshot(through: last, sealing: 5000) }
     clusters.append(try await start(4, of: nodes))
     try await clusters[0].awaitGroups([0, 1, 0, 1, 0, 1])
     for cluster in clusters {
