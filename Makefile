@@ -135,10 +135,6 @@ built-tests: setup ## Build the tests of `make test`, and install the programs t
 	@echo 'Building the tests; the first build takes a few minutes.'
 	@$(call debug,,$(TESTED) --build-tests)
 
-built-medium-tests: setup ## Also build Tests/Medium.
-	@.ci/setup test_programs
-	@$(call debug,medium-tests,$(TESTED) --build-tests)
-
 built-all-tests: setup ## Also build Tests/Medium, Tests/Slow and the examples.
 	@.ci/setup test_programs
 	@$(call debug,examples medium-tests slow-tests,$(TESTED) --build-tests)

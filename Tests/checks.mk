@@ -4,7 +4,7 @@ compile-parquet: ## Check that the Parquet module compiles and links, without op
 	@.ci/setup arrow "$(TOOLS)/arrow"
 	CSources/Parquet/build.sh .build/parquet-check "$(TOOLS)/arrow/bin/python3" -O0 -Wl,-z,defs
 
-medium-tests: built-medium-tests ## Run Tests/Medium, which CI adds to `make test`.
+medium-tests: built-all-tests ## Run Tests/Medium.
 	@$(RUN_TESTS) --module Medium --batch 12 $(ARGS)
 
 slow-tests: built-all-tests ## Run Tests/Slow, without Tests/Runner/nightly.txt.
