@@ -167,8 +167,8 @@ extension ActorCluster {
     nodes.options.sealBytes = 2000
     var clusters = try await found(nodes)
     try await clusters[0].forEachFolder(below: 200) { try await $0.write(5000) }
-    // A snapshot is not replaced for runs of less than four times its size, and one that a lagging
-    // node got amid the writes is large.
+    // A snapshot is not replaced for runs of less than four times its size, and one that was taken
+    // amid the writes is large.
     var last: UInt64 = 0
     for cluster in clusters {
       last = max(last, await cluster.withHost { $0.replica(0)?.core.applied ?? 0 } ?? 0)
